@@ -3,6 +3,7 @@
 /** Matches the first line that reports a change. */
 const PROGRESS = /^(Creating|Updating|Removing|Expanding|Rolling back|Deployed) | scaled to \d+$/;
 export const ALLOW = '--allow-destructive';
+const OVERWRITE = '--overwrite-file=.';
 const ALERT = /^(Destructive|Warning): /;
 
 /** The lines that a command printed before its first change. */
@@ -64,7 +65,9 @@ export function remediesIn(output: string, insists: boolean): Remedies {
   const lines = output
     .slice(output.lastIndexOf('\nshoal: ') + 1)
     .split('\n')
-    .filter((line) => !line.startsWith('With --keep-data: '));
+    .filter((line) => !line.startsWith('With --keep-data: '))
+    // In a conflict, the user wants the project's files.
+    .map((line) => (line.includes(' --overwrite-file ') ? ` ${OVERWRITE}` : line));
   const isAboutLoss = (line: string) => line.startsWith('To keep the ');
   const isOverride = (line: string) => line.startsWith('To apply ');
   const hasNoRemedy = (line: string) => isAboutLoss(line) && !/ --|secret/.test(line);
@@ -73,7 +76,7 @@ export function remediesIn(output: string, insists: boolean): Remedies {
   );
   const firstOf = (pattern: RegExp) => chosen.flatMap((line) => pattern.exec(line)?.[1] ?? []);
   const flagsIn = (line: string) =>
-    (isAboutLoss(line) ? (/( --[a-z-]+)+/.exec(line)?.[0] ?? '') : line).match(/(?<= )--[a-z-]+/g);
+    (isAboutLoss(line) ? (/( --[a-z-]+)+/.exec(line)?.[0] ?? '') : line).match(/(?<= )--[a-z-]+(=\S+)?/g);
   const dropped = firstOf(/instead of (--[a-z-]+)/);
   return {
     flags: [...new Set(chosen.flatMap((line) => flagsIn(line) ?? []))].filter(
