@@ -3,6 +3,7 @@
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import {
   type AddressResult,
+  type PortConfig,
   type Release,
   type Service,
   type Task,
@@ -55,6 +56,7 @@ const REPEAT_MS = 2_000;
 const PREVIEW_MS = 2_000;
 /** A task can close the connection of a visit by exiting, which its node reports only afterwards. */
 const EXIT_REPORT_MS = 500;
+const ALLOCATION_MS = 5_000;
 const NO_BASELINE: Baseline = { workingAddresses: [], respondingAddresses: [] };
 const NO_TASKS = 'the service is scaled to zero';
 const NO_PROBE = 'no node could send a probe';
@@ -79,6 +81,7 @@ export class ReleaseVisits {
   readonly #wake: () => void;
   #preview: { baseline?: Baseline } | undefined;
   #watch: Watch | undefined;
+  #unallocatedSinceMs: number | undefined;
 
   /** `wake` is called when a method may return another result. */
   constructor(deps: VisitDeps, wake: () => void) {
@@ -104,6 +107,13 @@ export class ReleaseVisits {
 
   /** Visits all addresses of a release whose services are ready. */
   after(release: Release): VisitProgress {
+    const { store, clock } = this.#deps;
+    // A change of only the ports is ready at once, but the allocator publishes them in a later transaction.
+    if (this.#watch === undefined && hasUnallocatedPort(store, release)) {
+      this.#unallocatedSinceMs ??= clock.monotonicMs();
+      if (clock.monotonicMs() - this.#unallocatedSinceMs < ALLOCATION_MS)
+        return { visited: undefined, warnings: [] };
+    }
     this.#watch ??= this.#visitAll(release);
     const { open, warnings, results } = this.#watch;
     const isOver = open === 0 || results.values().some(({ severity }) => severity === 'failure');
@@ -257,6 +267,17 @@ function isEmpty({ workingAddresses, respondingAddresses }: Baseline): boolean {
 /** Reports whether a response is a server error or a redirect loop. */
 function isBroken({ status, error }: Visit): boolean {
   return status >= 500 ? status !== UNAVAILABLE : status < 400 && error !== undefined;
+}
+
+function hasUnallocatedPort(view: ReadView, { services }: Release): boolean {
+  return services.some(({ serviceId, applied }) => {
+    const { spec, endpoint } = (applied ? view.get('service', serviceId) : undefined) ?? {};
+    const isAllocated = ({ targetPort, publishedPort }: PortConfig) =>
+      endpoint?.ports.some(
+        (one) => one.targetPort === targetPort && [0, one.publishedPort].includes(publishedPort),
+      );
+    return !(spec?.endpoint?.ports ?? []).every(isAllocated);
+  });
 }
 
 function hasBackend(view: ReadView, service: Service, { target }: Address): boolean {

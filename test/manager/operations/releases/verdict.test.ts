@@ -61,6 +61,24 @@ test('a verdict has each address, also those that receive no probes', async (t) 
   );
 });
 
+test('a port that a release adds to running tasks is visited', async (t) => {
+  const web = (...published: number[]) => {
+    const ports = published.map((publishedPort) => ({
+      protocol: 'tcp',
+      targetPort: 80,
+      publishedPort,
+    }));
+    return spec('web', 'web', { endpoint: { ports } });
+  };
+  await t.context.deploy([web(8080)]);
+  await t.context.cluster.run(1_000);
+  const { verdict } = await t.context.deploy([web(8080, 8081)]);
+  t.deepEqual(
+    verdict?.addresses.map(({ result }) => result),
+    ['responded', 'responded'],
+  );
+});
+
 test('the verdict of a failed release separates what was applied from what was not', async (t) => {
   const world = t.context;
   const stack = (db: string, api: string, web: string) => [
