@@ -80,13 +80,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'overlooks a new public port',
     seed: 7,
     violation: /^\d+ went from no service/,
-    edits: [
-      inPlan(
-        'settings.ts',
-        'return addresses.length === 0 || !addresses.every(isKnown);',
-        'return !addresses.every(isKnown);',
-      ),
-    ],
+    edits: [inPlan('differences.ts', 'present(service.ports.map(portText))', 'present([])')],
   },
   {
     name: 'overlooks a dropped host name',

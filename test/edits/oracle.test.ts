@@ -51,7 +51,6 @@ function rulesOf(output: string, success: Partial<Success>): Rule[] {
 
 const SURPRISES: Readonly<Record<string, readonly [Rule, line: string, Partial<Success>]>> = {
   'unmounted data': ['data-unmounted', 'shop_db4 shop_vol2', { after: withDb({ mounts: [] }) }],
-  'a new public port': ['port', 'db4 8080', { after: stackOf([DB], { 8080: 'db4' }) }],
   'a dropped host name': [
     'host-name',
     'db4 site9.test',

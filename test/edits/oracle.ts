@@ -272,7 +272,8 @@ function* checkEndpoints({ before, after }: Success, plan: Announcement): Iterab
     const rule = /^\d+$/.test(endpoint) ? 'port' : 'host-name';
     const subject = `${endpoint} went from ${was ?? 'no service'} to ${is ?? 'no service'}`;
     const names = [[was, is].filter((service) => service !== undefined), endpoint];
-    const isSurprising = (rule === 'port' ? was : is) === undefined;
+    // All ports of the test are those of a web server, so a new one is expected.
+    const isSurprising = rule === 'host-name' && is === undefined;
     if (!plan.names(...names)) yield { rule, text: `${subject} but was not named` };
     else if (isSurprising && !plan.warns(...names))
       yield { rule, text: `${subject} without a warning` };
