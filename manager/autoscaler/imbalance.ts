@@ -3,6 +3,7 @@ import {
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
 } from '../../shared/model/autoscale/autoscale.ts';
+import { lacksPrefetch } from '../../shared/model/autoscale/job-queues.ts';
 import { signalOf } from '../model/services/scaling.ts';
 import { tasks } from './format.ts';
 import type { ScaleReason } from './reasons.ts';
@@ -80,6 +81,8 @@ export function imbalanceOf(
   for (const [index, metric] of rules.metrics.entries()) {
     const [read, given] = [reads[index], input.metrics[index]];
     if (read?.state !== 'ok' || given === undefined) continue;
+    // No worker can hold the jobs of another, so those that look idle are waiting within their jobs.
+    if (lacksPrefetch(metric)) continue;
     const signal = signalOf(metric) ?? '';
     if (given.kind === 'tasks' && measuresWork(metric, given)) {
       if (signal === 'cpu' && hasQueue) continue;

@@ -30,6 +30,8 @@ export type Library = Readonly<{
   separator: string;
   /** A hash field that exists while a queue is paused. */
   pausedAt?: Readonly<{ key: string; field: string }>;
+  /** Set if a worker can reserve more jobs than it runs. */
+  hasPrefetch?: true;
   /** In the reverse order of a job's life, so that a job that advances during a reading is not counted twice. */
   stores: readonly JobStore[];
   /** Matches the keys that are typical of the library. */
@@ -62,6 +64,7 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
     title: 'Celery',
     defaultPrefix: '',
     separator: '',
+    hasPrefetch: true,
     stores: [
       { type: 'hash', keys: ['unacked'], queueAt: [2], dueAt: [0, 'headers', 'eta'] },
       { type: 'list', keys: ['{queue}', ...CELERY_PRIORITY_KEYS], dueAt: ['headers', 'eta'] },
@@ -91,6 +94,13 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
 /** Reports whether a metric counts the jobs of a library. */
 export function isJobQueue({ kind }: Readonly<{ kind?: { $case: string } | undefined }>): boolean {
   return kind !== undefined && Object.hasOwn(LIBRARIES, kind.$case);
+}
+
+/** Reports whether a metric counts the jobs of a library whose workers take a job only when they can run it. */
+export function lacksPrefetch({
+  kind,
+}: Readonly<{ kind?: { $case: string } | undefined }>): boolean {
+  return LIBRARY_NAMES.some((name) => name === kind?.$case && !LIBRARIES[name].hasPrefetch);
 }
 
 /** Returns the distinct names in a comma-separated list. */

@@ -1,6 +1,8 @@
 import test from 'ava';
 import { workloadOf } from '../../../manager/autoscaler/imbalance.ts';
 import { overloaded } from '../../../manager/problems/overload.ts';
+import { AutoscaleMetric } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { LibraryName } from '../../../shared/model/autoscale/job-queues.ts';
 import { lead, readyTasks, scaledService } from './leader-fixture.ts';
 import { type Ask, ask, cpu, list, requests, type TaskRow } from './support/decisions.ts';
 
@@ -10,13 +12,17 @@ const byRequests = (tasks: readonly TaskRow[], max = 100): Ask => ({
   tasks,
 });
 /** Workers with the given CPU use and no traffic, which scale on a queue with a target of 5. */
-const byQueue = (jobs: number, cores: readonly number[]): Ask => ({
-  spec: { metrics: [list(5), cpu(0.7)], max: cores.length },
+const byQueue = (jobs: number, cores: readonly number[], queue = list(5)): Ask => ({
+  spec: { metrics: [queue, cpu(0.7)], max: cores.length },
   replicas: cores.length,
   tasks: cores,
   metrics: [jobs],
   input: { workload: workloadOf(cores.map((cpuCores) => ({ cpuCores, networkBytes: 0 }))) },
 });
+const library = ($case: LibraryName) =>
+  AutoscaleMetric.fromPartial({
+    kind: { $case, value: { address: 'redis:6379', queues: 'mail', target: { perReplica: 5 } } },
+  });
 const YOUNG = { young: 0 };
 
 for (const [title, row] of Object.entries<Ask>({
@@ -28,6 +34,7 @@ for (const [title, row] of Object.entries<Ask>({
   },
   'one task uses all CPU time': { replicas: 2, tasks: [1.3, 0.03] },
   'one worker holds all jobs': byQueue(20, [0.5, 0, 0, 0]),
+  'one Celery worker holds all jobs': byQueue(20, [0.5, 0, 0, 0], library('celery')),
   'one worker holds all jobs at the maximum': byQueue(200, [0.5, 0, 0, 0]),
 })) {
   test(`tasks without work are reported if ${title}`, (t) => {
@@ -47,6 +54,8 @@ for (const [title, row] of Object.entries<Ask>({
   'rare requests': { ...byRequests([0.2, 0]), spec: { metrics: [requests(0.1)] } },
   'one job that uses a whole task': byQueue(1, [1, 0, 0, 0]),
   'workers that all wait within their jobs': byQueue(200, [0, 0, 0, 0]),
+  'BullMQ workers of which one computes': byQueue(20, [0.5, 0, 0, 0], library('bullmq')),
+  'Sidekiq workers of which one computes': byQueue(200, [0.5, 0, 0, 0], library('sidekiq')),
   'workers that are mostly busy': byQueue(200, [0.5, 0.5, 0.5, 0]),
 })) {
   test(`no imbalance is reported for ${title}`, (t) => {
