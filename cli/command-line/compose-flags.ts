@@ -44,7 +44,7 @@ export const COMPOSE_GLOBAL_FLAGS: ComposeFlags = {
   ansi: { ...VALUE, advice: NO_ANSI },
   progress: { ...VALUE, advice: NO_ANSI },
   parallel: { ...VALUE, advice: 'use depends_on and update_config.parallelism to limit updates' },
-  'dry-run': { advice: 'only a deployment or a rollback has a preview: use "shoal stack diff"' },
+  'dry-run': { advice: 'to preview a deployment or a rollback, use "shoal stack diff"' },
 };
 
 const advised = (advice: string, names: string, flag: Pick<ComposeFlag, 'value'> = {}) =>
