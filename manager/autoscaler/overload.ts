@@ -62,21 +62,21 @@ function overloadOf(
     const cause = `some of its tasks get no work, while another exceeds the target (${targetPhrase(imbalance.read)})`;
     return { reason: 'unbalanced', cause, atMs: nowMs };
   }
+  const originOf = ({ isRouted }: Read) =>
+    isOneClient && isRouted ? '; nearly all abandoned requests come from one client' : '';
   // A lack of room is the more direct obstacle, and has the same remedy.
   if (starved !== undefined && outcome.wanted.reason !== 'no-room') {
     const effect = starved.isMissed
       ? `it misses its target (${targetPhrase(starved)})`
       : 'its tasks cannot get more CPU time';
-    const cause = `${effect}, the CPUs of its nodes are saturated, and no other node with idle CPU can take a task`;
+    const cause = `${effect}, the CPUs of its nodes are saturated, and no other node with idle CPU can take a task${originOf(starved)}`;
     return { reason: 'no-cpu', cause, atMs: nowMs };
   }
   const missed = reads.filter(({ isMissed }) => isMissed);
   for (const read of missed) {
     const found = obstacleOf(read, outcome);
     if (found === undefined) continue;
-    const origin =
-      isOneClient && read.isRouted ? '; nearly all abandoned requests come from one client' : '';
-    const cause = `it misses its target (${targetPhrase(read)})${found.text}${origin}`;
+    const cause = `it misses its target (${targetPhrase(read)})${found.text}${originOf(read)}`;
     return { reason: found.reason, cause, atMs: nowMs };
   }
   if (known === undefined) return undefined;

@@ -33,6 +33,8 @@ export type WaitingTasks = Readonly<{
   needsRoom?: boolean;
   /** Set if no new host can run the tasks, because they are tied to existing nodes. */
   obstacle?: string | undefined;
+  /** True if one client's abandoned requests may have caused the tasks. One client must not be able to order hosts. */
+  isOneClient?: boolean;
 }>;
 
 export type DemandView = Readonly<{
@@ -61,14 +63,20 @@ export type Demand = Readonly<{ hosts: number; reason: string; note: string }>;
 export function demandOf(view: DemandView): Demand {
   const demand = demandOfFree({
     ...view,
-    waiting: view.waiting.filter(({ obstacle }) => obstacle === undefined),
+    waiting: view.waiting.filter((group) => exclusionOf(group) === undefined),
   });
-  const tied = view.waiting.flatMap(({ serviceName, obstacle }) =>
-    obstacle === undefined
-      ? []
-      : `a newly provisioned host could not run tasks of ${serviceName}: ${obstacle}`,
-  );
-  return { ...demand, note: [demand.note, ...tied.slice(0, MAX_NAMED)].filter(Boolean).join('; ') };
+  const excluded = [...new Set(view.waiting.flatMap((group) => exclusionOf(group) ?? []))];
+  const notes = [demand.note, ...excluded.slice(0, MAX_NAMED)];
+  return { ...demand, note: notes.filter(Boolean).join('; ') };
+}
+
+/** Returns why no host is provisioned for the tasks, whatever its size. */
+function exclusionOf({ serviceName, obstacle, isOneClient }: WaitingTasks): string | undefined {
+  if (obstacle !== undefined)
+    return `a newly provisioned host could not run tasks of ${serviceName}: ${obstacle}`;
+  return isOneClient
+    ? `no host is provisioned for ${serviceName}, because nearly all of its abandoned requests come from one client: in a load test, use several addresses or a longer timeout, and behind a load balancer, run "shoal route proxy update --trusted-proxy CIDR"`
+    : undefined;
 }
 
 function demandOfFree(view: DemandView): Demand {

@@ -294,7 +294,6 @@ class PoolLoop implements LoopBody {
       if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
       if (dueMs > nowMs || task.status?.err === '') continue;
       if (store.get('service', task.serviceId)?.hold !== undefined) continue;
-      if (store.get('autoscaling', task.serviceId)?.memory?.isOneClient) continue;
       const key = groupKey(task);
       const group = groups.get(key);
       if (group !== undefined) group.tasks.push(task);
@@ -307,8 +306,8 @@ class PoolLoop implements LoopBody {
     const waiting: WaitingTasks[] = [...groups.values()];
     this.#deps.account.withRoomCheck(store, (check) => {
       for (const scaling of store.all('autoscaling')) {
-        const { shortage, isOneClient } = scaling.memory ?? {};
-        if (shortage === undefined || isOneClient) continue;
+        const shortage = scaling.memory?.shortage;
+        if (shortage === undefined) continue;
         const dueMs = this.#steps.adjust(shortage.sinceMs) + nsToMs(pendingNs);
         if (dueMs > nowMs) next = Math.min(next ?? dueMs, dueMs);
         else waiting.push(...shortageTasks(store, mirror, check, scaling));
@@ -317,7 +316,7 @@ class PoolLoop implements LoopBody {
     if (waiting.length === 0) return { demand: NO_DEMAND, atMs: next };
     const adding = pool.hosts.filter(({ state }) => state === 'adding').length;
     const demand = demandOf({
-      waiting,
+      waiting: waiting.map((group) => ({ ...group, isOneClient: this.#isOneClient(group) })),
       sizes: mirror.sizes,
       sample: pool.sample,
       other: [...store.all('node')].find(isReady)?.description,
@@ -326,6 +325,10 @@ class PoolLoop implements LoopBody {
       most: Math.min(maxAdding, max),
     });
     return { demand, atMs: next };
+  }
+
+  #isOneClient({ tasks: [task] }: WaitingTasks): boolean {
+    return this.#deps.store.get('autoscaling', task?.serviceId ?? '')?.memory?.isOneClient === true;
   }
 
   #nodes(pool: HostPool, nowMs: number, canMove: boolean): Map<string, PoolNode> {

@@ -347,7 +347,7 @@ for (const [title, memory, mounts, hosts, note, labels] of [
     { isOneClient: true },
     [],
     0,
-    /^$/,
+    /^no host is provisioned for .* one client/,
     {},
   ],
   [

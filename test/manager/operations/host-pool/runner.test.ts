@@ -116,9 +116,11 @@ test("no host is provisioned while one client's abandoned requests may have caus
   );
   await clock.advance(5000);
   t.deepEqual(calls, []);
+  t.regex(fixture.store.cluster()?.hostPool?.note ?? '', /^no host .* come from one client/);
   await decide(false);
   await clock.advance(2000);
   t.deepEqual(calls, ['add']);
+  t.is(fixture.store.cluster()?.hostPool?.note, '');
   stop.abort();
   await ended;
 });
