@@ -41,7 +41,7 @@ import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';
 import { type Arrival, followRedirects, type Site } from './redirects.ts';
-import type { Target } from './targets.ts';
+import { authorityOf, type Target } from './targets.ts';
 
 export type ProbeDeps = Readonly<{ store: ReadView; clock: Clock; log: Log; getFromNode: NodeGet }>;
 
@@ -222,13 +222,16 @@ async function send(
 }
 
 function visitOf(
-  { id, spec }: Service,
+  service: Service,
   { route, port, isHttp }: Target,
   { task, site }: Plan,
   arrival: Arrival,
   atMs: number,
 ): Visit {
+  const { id, spec } = service;
   const { status, title, path, location } = arrival;
+  const host = route ? authorityOf(service, route) : site.url.host;
+  const error = route?.internal ? internalErrorOf(route, arrival) : errorOf(arrival);
   // A probe skips the guards, and the caller may not be allowed to pass them.
   const isGuarded = route && (route.basicAuth || route.forwardAuth || route.allow.length > 0);
   return {
@@ -236,12 +239,12 @@ function visitOf(
     serviceName: spec?.name ?? '',
     route: route?.name ?? '',
     publishedPort: port?.publishedPort ?? 0,
-    address: site.url.host + (route && route.path !== '/' ? route.path : ''),
+    address: host + (route && route.path !== '/' ? route.path : ''),
     status,
     title: isGuarded ? '' : title,
     path: route && path === (route.path.slice(route.stripPrefix.length) || '/') ? '/' : path,
     location,
-    error: status === 0 && port && !isHttp ? undefined : errorOf(arrival),
+    error: status === 0 && port && !isHttp ? undefined : error,
     taskId: task.id,
     atMs,
   };
@@ -251,4 +254,12 @@ function errorOf({ status, path, location, isLoop }: Arrival): string | undefine
   if (status === 0) return `GET ${path} gets no response within ${PROBE_TIMEOUT_MS / 1000} s`;
   if (isLoop) return `GET ${path} is in a redirect loop, with status ${status} to ${location}`;
   return status >= 500 || status === 400 ? `GET ${path} gets status ${status}` : undefined;
+}
+
+/** The host name that the callers of an internal route send is unknown, and a server can reject or redirect any other. */
+function internalErrorOf({ protocol }: HttpRoute, arrival: Arrival): string | undefined {
+  if (arrival.status > 0 && arrival.status < 500) return undefined;
+  return arrival.status === 502 && protocol === 'http'
+    ? `${errorOf(arrival)}, so the port may not serve HTTP/1.1: set "protocol: grpc" for a gRPC server, and remove the route for other protocols`
+    : errorOf(arrival);
 }

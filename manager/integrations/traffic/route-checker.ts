@@ -129,7 +129,7 @@ export class RouteChecker {
 
   async #probeAndPause(service: Service, routes: readonly HttpRoute[]): Promise<void> {
     this.#probing.add(service.id);
-    const targets = routes.flatMap((route) => routeTarget(route) ?? []);
+    const targets = routes.flatMap((route) => routeTarget(service, route) ?? []);
     await Promise.all(targets.map((target) => this.#probe(service, target, this.#signal)));
     await sleepOrAbort(this.#deps.clock, PROBE_INTERVAL_MS, this.#signal);
     this.#probing.delete(service.id);

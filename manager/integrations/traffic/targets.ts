@@ -2,7 +2,6 @@
 
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isPublic } from '../../../shared/model/http/internal-routes.ts';
 import { hostOf, portProbeOf, probePathOf } from '../../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { WEB_PORTS } from '../../../shared/model/http/web-ports.ts';
@@ -31,8 +30,7 @@ export function targetsOf(service: Service): Target[] {
     const path = portPathOf(port, routes, portProbeOf(spec.labels));
     return path === undefined ? [] : [{ key: `:${port.publishedPort} ${path}`, path, port }];
   });
-  // The host name that the callers of an internal route send is unknown, and a server can reject any other.
-  const all = [...routes.filter(isPublic).flatMap((route) => routeTarget(route) ?? []), ...ports];
+  const all = [...routes.flatMap((route) => routeTarget(service, route) ?? []), ...ports];
   return [...new Map(all.map((target) => [target.key, target])).values()];
 }
 
@@ -61,11 +59,16 @@ export function unprobedOf({ spec, endpoint }: Service): Unprobed[] {
 }
 
 /** Returns undefined if the route receives no probes. */
-export function routeTarget(route: HttpRoute): Target | undefined {
+export function routeTarget(service: Service, route: HttpRoute): Target | undefined {
   const path = probePathOf(route);
   return path === undefined
     ? undefined
-    : { key: `${hostOf(route)}${route.path} ${path}`, path, route };
+    : { key: `${authorityOf(service, route)}${route.path} ${path}`, path, route };
+}
+
+/** Returns the host name of a route, or the service name and port of an internal one. */
+export function authorityOf({ spec }: Service, route: HttpRoute): string {
+  return route.internal ? `${spec?.name}:${route.port}` : hostOf(route);
 }
 
 /** A port that a route also uses follows the rules of that route. */

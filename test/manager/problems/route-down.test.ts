@@ -29,10 +29,9 @@ const DOWN = /^route-down critical: the last requests to shop\.test\/ have all f
 
 async function site(t: ExecutionContext, options: Record<string, string> = {}, replicas = 1) {
   const labels = Object.fromEntries(
-    Object.entries({ host: 'shop.test', ...options }).map(([key, value]) => [
-      `shoal.http.${key}`,
-      value,
-    ]),
+    Object.entries({ ...(!options.internal && { host: 'shop.test' }), ...options }).map(
+      ([key, value]) => [`shoal.http.${key}`, value],
+    ),
   );
   const mode = { $case: 'replicated', value: { replicas } } as const;
   const service = serviceFixture({ id: 'web', spec: { name: 'web', labels, mode } });
@@ -295,6 +294,15 @@ test('a status of 400 stays a problem while visitors get it too, and ends when o
   t.is(problems(), 'route-visit-failed warning: shop.test does not work: GET / gets status 400');
   await run(30, (second) => second === 0 && { requests: 1 });
   t.is(problems(), '');
+});
+
+test('a visit of an internal route reports another protocol, but no rejected host name', async (t) => {
+  const { app, run, probe, problems } = await site(t, { internal: 'true', port: '50051' });
+  app.status = 400;
+  t.like((await probe()).visits[0], { address: 'web:50051', status: 400, error: undefined });
+  app.status = 502;
+  await Promise.all([probe(), run(30)]);
+  t.regex(problems(), /^route-visit-failed warning: web:50051 does not work: .*"protocol: grpc"/m);
 });
 
 test('a status of 401, 403 or 404 is only reported, and a stopped service is not visited', async (t) => {
