@@ -43,7 +43,7 @@ export function unprobedOf({ spec, endpoint }: Service): Unprobed[] {
   const [routes, setting] = [routesOfSpec(spec), portProbeOf(spec.labels)];
   const off = 'its probe is turned off';
   const ofRoutes = routes
-    .filter((route) => isPublic(route) && probePathOf(route) === undefined)
+    .filter((route) => probePathOf(route) === undefined)
     .map((route) => {
       const unset = route.probe === 'false' ? off : 'its "probe" names no path';
       return { route, reason: route.redirectTo ? 'it is a redirect' : unset };

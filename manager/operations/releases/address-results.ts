@@ -7,8 +7,13 @@ import type {
   Service,
   Visit,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hostOf, PORT_TIMEOUT_MS } from '../../../shared/model/http/probe.ts';
-import { type Target, targetsOf, unprobedOf } from '../../integrations/traffic/targets.ts';
+import { PORT_TIMEOUT_MS } from '../../../shared/model/http/probe.ts';
+import {
+  authorityOf,
+  type Target,
+  targetsOf,
+  unprobedOf,
+} from '../../integrations/traffic/targets.ts';
 import type { ReadView } from '../../store/types.ts';
 
 export type Address = Readonly<{ service: Service; target: Target }>;
@@ -71,7 +76,7 @@ export function unchecked(place: Place, reason: string, severity: ResultSeverity
 
 function resultOf({ service, target: { route, port } }: Place, outcome: Outcome): AddressResult {
   const declared = route
-    ? hostOf(route) + (route.path === '/' ? '' : route.path)
+    ? authorityOf(service, route) + (route.path === '/' ? '' : route.path)
     : `port ${port?.publishedPort}/${port?.protocol}`;
   return {
     service: service.spec?.name ?? '',
