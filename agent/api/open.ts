@@ -59,6 +59,8 @@ import { AccessLog } from './access-log/io/access-log.ts';
 import { accessLogRoutes, nodeAccessLogRoutes } from './access-log/routes.ts';
 import { BlobReplicas } from './binds/blob-replicas.ts';
 import { blobRoutes } from './binds/blob-routes.ts';
+import { bindFileRoutes, nodeBindFileRoutes } from './binds/file-routes.ts';
+import { BindVolumes } from './binds/io/bind-volumes.ts';
 import { SourceProbe } from './binds/io/source-probe.ts';
 import { bindSourceRoutes, nodeBindSourceRoutes } from './binds/source-routes.ts';
 import { withCachedContexts } from './buildkit/cached-contexts.ts';
@@ -244,6 +246,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
   const usage = resolve(USAGE);
 
   const probe = new SourceProbe(deps.volumes, clock);
+  const bindVolumes = new BindVolumes(deps);
   const space = resolve(FREE_SPACE);
   const blobs = new BlobStore(paths.shippedBlobs, space);
   const replicas = new BlobReplicas({
@@ -282,6 +285,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
       ...nodeAccessLogRoutes(resolve(ACCESS_LOG)),
       ...nodeTaskLogRoutes(taskLogs),
       ...nodeBindSourceRoutes(probe),
+      ...nodeBindFileRoutes(bindVolumes),
       ...nodeHandoverRoutes(membership),
       ...probeRoutes({
         runtime,
@@ -331,6 +335,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
     ...volumeRoutesOfNodes(routes, relay),
     ...volumeRestoreRoutes({ ...deps, ...relay, pausedUsers }),
     ...bindSourceRoutes({ ...relay, access, probe, clock }),
+    ...bindFileRoutes({ ...relay, access, bindVolumes, clock }),
     ...diskUsageRoutes({ ...deps, ...relay, usage: diskUsage, hostname: flags.hostname }),
     ...replicationRoutes({ ...relay, access, dial, clock }),
     ...recoveryRoutes({ access }),

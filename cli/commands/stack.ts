@@ -26,7 +26,7 @@ import {
   releasesOf,
   requireReleases,
 } from '../stack/history.ts';
-import { LOAD_FLAGS } from '../stack/load/flags.ts';
+import { CONFLICT_FLAGS, fileChoicesOf, LOAD_FLAGS } from '../stack/load/flags.ts';
 import type { NameCheck } from '../stack/load/load.ts';
 import { removeKeepingData, removeWithData, requireDeletions } from '../stack/remove.ts';
 import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
@@ -199,6 +199,7 @@ export const rollback = command({
         'Start services without their data if an earlier volume or bind source no longer exists',
     },
     ...PLAN_FLAGS,
+    ...CONFLICT_FLAGS,
     ...NOTE,
     ...RELEASE_FLAGS,
     ...TIMEOUT_FLAG,
@@ -219,6 +220,7 @@ export const rollback = command({
     };
     const options = {
       consent: flags,
+      fileChoices: fileChoicesOf(flags),
       detach: flags.detach ?? false,
       reporting: reportingOf(flags),
     };

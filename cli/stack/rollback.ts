@@ -4,6 +4,7 @@ import { refusedFindings } from '../../shared/project/plan/json-facts.ts';
 import { findingsJson } from '../../shared/project/plan/text.ts';
 import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
 import { readPlan } from '../../shared/project/preview/read-plan.ts';
+import { type FileChoices, prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';
@@ -16,7 +17,7 @@ import { startRollback } from './release/start.ts';
 import { report } from './report/report.ts';
 import { STEP_LABELS } from './steps.ts';
 
-type Options = FollowOptions & Readonly<{ consent: Consent }>;
+type Options = FollowOptions & Readonly<{ consent: Consent; fileChoices: FileChoices }>;
 
 export async function rollBackStack(
   engine: Engine,
@@ -31,12 +32,16 @@ export async function rollBackStack(
     await report(engine, { stack, ended: await followRelease(engine, Release, options) }, options);
 }
 
-/** Prints the plan of a rollback, and returns its request. Throws if the plan is refused, or if the user declines it. */
+/** Prints the plan of a rollback, prepares its binds, and returns its request. Throws if the plan is refused, or if the user declines it. */
 async function planAndAsk(
   engine: Engine,
   stack: string,
   given: RollbackBody,
-  { consent: { yes, 'allow-destructive': allowDestructive = false }, reporting }: Options,
+  {
+    consent: { yes, 'allow-destructive': allowDestructive = false },
+    reporting,
+    fileChoices,
+  }: Options,
 ): Promise<RollbackBody> {
   const features = await requireReleases(engine, '"stack rollback"');
   if (given.KeepData && !features.has('data-carries')) throw unsupportedFlag('--keep-data');
@@ -44,10 +49,14 @@ async function planAndAsk(
     ...given,
     ...(features.has('release-plans') && { AllowDestructive: allowDestructive }),
   };
-  const { release, change, refusals } = await repeat(() => previewRollback(engine, stack, body), {
-    signal: engine.signal,
-  });
-  const { findings, facts } = await readPlan(engine, change);
+  const { release, change, refusals, binds } = await repeat(
+    () => previewRollback(engine, stack, body, fileChoices),
+    {
+      signal: engine.signal,
+    },
+  );
+  const { facts, ...plan } = await readPlan(engine, change);
+  const findings = [...plan.findings, ...binds.findings];
   const review = { stack, findings, isBrief: !reporting.isVerbose };
   if (refusals.length > 0) {
     printNote(planText(engine, review));
@@ -58,9 +67,10 @@ async function planAndAsk(
   const trial = async (allowsDowntime: boolean) => {
     if (!features.has('data-carries')) return [unsupportedFlag('--keep-data').message];
     const kept = { ...body, KeepData: true, ...(allowsDowntime && { AllowDowntime: true }) };
-    return (await previewRollback(engine, stack, kept)).refusals;
+    return (await previewRollback(engine, stack, kept, fileChoices)).refusals;
   };
   if (findings.length > 0) await reviewPlan(engine, review, consent, trial);
+  await prepareBinds(engine, stack, binds);
   // The default target can change while the user reads the plan.
   return { ...body, To: release.RollbackTo ?? body.To };
 }
@@ -73,8 +83,8 @@ export async function rollbackDifference(
 ): Promise<Readonly<{ json: object; text: string; notes: readonly string[] }>> {
   const features = await requireReleases(engine, '--release');
   const body = { To: to, ...(features.has('release-plans') && { AllowDestructive: false }) };
-  const { release, steps, difference, change } = await previewRollback(engine, stack, body);
-  const { findings } = await readPlan(engine, change);
+  const { release, steps, difference, change, binds } = await previewRollback(engine, stack, body);
+  const findings = [...(await readPlan(engine, change)).findings, ...binds.findings];
   const notes = release.Warnings;
   const lines = [
     planText(engine, { stack, findings }),

@@ -3,6 +3,7 @@
 import { messageOf } from '../../shared/errors.ts';
 import { withoutGeneratedVolumes } from '../../shared/project/plan/brief.ts';
 import { filledVolumes } from '../../shared/project/plan/carries.ts';
+import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import type { Shipment } from '../../shared/project/resolve/shipments.ts';
 import { changeLocation } from '../../shared/project/resolve/volume-locations.ts';
 import { changesService } from '../../shared/project/steps/release.ts';
@@ -37,6 +38,7 @@ export async function upload(
       await replaceVolumeSecrets(engine, new Set(objects.map(({ ID }) => ID)), current);
   }
   await uploadBlobs(engine, storage.shipments);
+  await prepareBinds(engine, change.stack, change.binds);
   for (const { volume, nodeId } of storage.adoptions.filter((one) => !filled.includes(one.volume)))
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
   if (!change.hasReleaseConversions) await convertVolumes(engine, change.conversions);

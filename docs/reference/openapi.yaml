@@ -5446,6 +5446,67 @@ paths:
                 $ref: '#/components/schemas/BindSources'
         default:
           $ref: '#/components/responses/Error'
+  /stacks/{name}/binds/compare:
+    post:
+      operationId: StackBindCompare
+      tags:
+        - Binds
+      summary: Find the conflicts between a version of a bind's files and its volume on the nodes
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/BindCompare'
+      responses:
+        '200':
+          description: The result of each node. Nothing was changed.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/BindCopies'
+        default:
+          $ref: '#/components/responses/Error'
+  /stacks/{name}/binds/prepare:
+    post:
+      operationId: StackBindPrepare
+      tags:
+        - Binds
+      summary: Store the decisions about the conflicts of a version in a bind's volume
+      description: The decisions apply once, when the first task with that version starts.
+      x-shoal-permission:
+        role: operator
+        scoped: true
+        hosts: false
+      parameters:
+        - name: name
+          in: path
+          description: Name of the stack.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/BindPreparation'
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
   /secrets/{id}/blob:
     get:
       operationId: SecretBlobInspect
@@ -9827,6 +9888,82 @@ components:
             $ref: '#/components/schemas/NodeSources'
       required:
         - Features
+    BindCompare:
+      description: The body of `POST /stacks/{name}/binds/compare`.
+      type: object
+      properties:
+        Files:
+          description: A line `TYPE:SHA256 PATH` for each file and link, and `directory PATH` for each directory. A volume that has had the version does not need them.
+          type: array
+          items:
+            type: string
+        Source:
+          description: The source of the bind, such as `./src`.
+          type: string
+        Secret:
+          description: The name of the secret that holds the files.
+          type: string
+        Databases:
+          description: The data directories of the stack's databases.
+          type: array
+          items:
+            type: string
+      required:
+        - Databases
+        - Secret
+        - Source
+    BindCopies:
+      description: The response of `POST /stacks/{name}/binds/compare`.
+      type: object
+      properties:
+        Nodes:
+          type: array
+          items:
+            $ref: '#/components/schemas/NodeBindCopy'
+      required:
+        - Nodes
+      additionalProperties: false
+    BindPreparation:
+      description: The body of `POST /stacks/{name}/binds/prepare`.
+      type: object
+      properties:
+        Nodes:
+          description: The IDs of the nodes whose copies were compared.
+          type: array
+          items:
+            type: string
+        Keep:
+          description: The conflicts in which the volume's file stays.
+          type: array
+          items:
+            type: string
+        Overwrite:
+          description: The conflicts in which the project's file replaces it.
+          type: array
+          items:
+            type: string
+        Strict:
+          description: Whether any other conflict fails the start of a task. Otherwise the volume's file stays.
+          type: boolean
+        Source:
+          description: The source of the bind, such as `./src`.
+          type: string
+        Secret:
+          description: The name of the secret that holds the files.
+          type: string
+        Databases:
+          description: The data directories of the stack's databases.
+          type: array
+          items:
+            type: string
+      required:
+        - Databases
+        - Keep
+        - Nodes
+        - Overwrite
+        - Secret
+        - Source
+        - Strict
     DiskUsage:
       type: object
       properties:
@@ -10711,6 +10848,19 @@ components:
         - ID
         - Hostname
         - Sources
+    NodeBindCopy:
+      type: object
+      properties:
+        ID:
+          type: string
+        Hostname:
+          type: string
+        Copy:
+          $ref: '#/components/schemas/BindCopy'
+      required:
+        - ID
+        - Hostname
+        - Copy
     NodeDiskUsage:
       description: A node has either `Usage` or the `Problem` that makes its usage unknown. `ID` is empty outside of a cluster.
       type: object
@@ -10982,6 +11132,36 @@ components:
           - written
           - missing
           - unknown
+    BindCopy:
+      description: The result of a comparison for one node's copy of the volume.
+      type: object
+      properties:
+        State:
+          description: A node is `outdated` if it cannot update single files. It reports `unknown-version` if it needs `Files`.
+          type: string
+          enum:
+            - missing
+            - current
+            - compared
+            - unknown-version
+            - outdated
+            - unchecked
+        Problem:
+          description: The reason for the state `unchecked`.
+          type: string
+        InUse:
+          description: Whether a running container mounts the copy.
+          type: boolean
+        Changes:
+          type: integer
+          format: int64
+          description: The number of paths that can be updated without a conflict.
+        Conflicts:
+          type: array
+          items:
+            $ref: '#/components/schemas/BindConflict'
+      required:
+        - State
     HostDiskUsage:
       type: object
       properties:
@@ -11063,6 +11243,26 @@ components:
         - OtherNodeIDs
         - BackupAtMs
         - BackupIsCurrent
+    BindConflict:
+      description: A path that both the project and a task have changed, or whose shipped version is unknown.
+      type: object
+      properties:
+        Path:
+          type: string
+        Kind:
+          description: A `database` is never overwritten. A `shipped-database` is one of which the project has its own copy, and is kept without a choice.
+          type: string
+          enum:
+            - file
+            - database
+            - shipped-database
+        Kept:
+          description: Set if an earlier deployment of this version has chosen to keep the path.
+          type: boolean
+          const: true
+      required:
+        - Path
+        - Kind
     Disk:
       type: object
       properties:

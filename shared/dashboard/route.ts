@@ -35,7 +35,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     '(services|networks|volumes|secrets|configs)/create',
     'services/check',
     'cluster/(backup-schedule/run|volume-replacements)',
-    `stacks/${NAME}/(releases|rollback|check)`,
+    `stacks/${NAME}/(releases|rollback|check|binds/compare|binds/prepare)`,
     `cluster/volume-locations/${NAME}`,
     `volumes/${NAME}/expand`,
     `containers/${NAME}/exec`,

@@ -827,6 +827,14 @@ const TABLE = {
     detect: { service: usesJobQueues },
     requiredInLog: true,
   },
+  'bind-merges': {
+    title: 'updates of single files in a bind',
+    usage:
+      'Automatic. An older node applies no file to a volume that a task has written to, and a deployment reports that as a conflict.',
+    since: '0.7.0',
+    detect: {},
+    requiredInLog: false,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

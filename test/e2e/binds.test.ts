@@ -49,13 +49,18 @@ function compose(project: string, services: Readonly<Record<string, object>>): v
   write(project, { 'compose.yaml': JSON.stringify({ services: Object.fromEntries(all) }) });
 }
 
-async function stack(command: 'deploy' | 'diff', project: string): Promise<string> {
+async function stack(
+  command: 'deploy' | 'diff',
+  project: string,
+  ...flags: string[]
+): Promise<string> {
   const args = [
     '-H',
     `unix://${cluster.host(1).socket}`,
     'stack',
     command,
     '--resolve-image=never',
+    ...flags,
   ];
   const timeout = command === 'deploy' ? ['--timeout=3m'] : [];
   const options = { cwd: join(projects, project) };
@@ -114,14 +119,23 @@ test.serial('project files reach the tasks, and a deployment never overwrites da
     'conf/site.conf': 'second',
     'seed/a.txt': 'second',
   });
-  t.regex(
-    await stack('deploy', 'app'),
-    /the project's \.\/seed is not applied, because a service has written/,
-  );
+  await stack('deploy', 'app');
   const look = '/run.sh; cat /conf/site.conf; echo; cat /seed/*; cat /etc/data/jobs/1';
-  t.is(await shell('app_web', look), 'second\nsecond\nfirstmine\njob');
+  t.is(await shell('app_web', look), 'second\nsecond\nsecondmine\njob');
 
   await cluster.ok(cluster.host(1), 'service rollback -q app_web');
+  t.is(await shell('app_web', look), 'first\nfirst\nfirstmine\njob');
+
+  await shell('app_web', 'printf task >/seed/a.txt');
+  const conflict = { message: /have changed \.\/seed\/a\.txt\. .*\nNothing was changed/ };
+  await t.throwsAsync(stack('deploy', 'app'), conflict);
+  await stack('deploy', 'app', '--keep-file=seed');
+  t.is(await shell('app_web', look), 'second\nsecond\ntaskmine\njob');
+  t.regex(await stack('diff', 'app'), /^No changes\.$/m);
+
+  const rollback = ['stack', 'rollback', '--to=1', 'app'];
+  await t.throwsAsync(cluster.shoal(cluster.host(2), ...rollback), conflict);
+  await cluster.shoal(cluster.host(2), ...rollback, '--overwrite-file=./seed/a.txt');
   t.is(await shell('app_web', look), 'first\nfirst\nfirstmine\njob');
 });
 

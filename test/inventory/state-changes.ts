@@ -29,6 +29,12 @@ export type StateChange = Readonly<{
 const list = (text: string) => text.split(',').map((item) => item.trim());
 
 export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
+  'update the files of a bind': {
+    routes: list(`POST /stacks/{name}/binds/compare, POST /stacks/{name}/binds/prepare,
+      POST /bind-volumes/{name}/compare, POST /bind-volumes/{name}/prepare`),
+    reason: 'A node overwrites a written file only if a preparation names it.',
+    notSearched: 'The simulated disks have no files. test/agent/containers/shipped/ draws them.',
+  },
   'deploy a stack': {
     commands: list('deploy, stack deploy'),
     routes: list('POST /stacks/{name}/releases'),

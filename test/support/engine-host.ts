@@ -13,6 +13,8 @@ import {
   nodeAccessLogRoutes,
 } from '../../agent/api/access-log/routes.ts';
 import { blobRoutes } from '../../agent/api/binds/blob-routes.ts';
+import { bindFileRoutes, nodeBindFileRoutes } from '../../agent/api/binds/file-routes.ts';
+import { BindVolumes } from '../../agent/api/binds/io/bind-volumes.ts';
 import { bindSourceRoutes, nodeBindSourceRoutes } from '../../agent/api/binds/source-routes.ts';
 import { ContextCache } from '../../agent/api/buildkit/io/context-cache.ts';
 import { openSessionInputs } from '../../agent/api/buildkit/io/open-session-inputs.ts';
@@ -514,6 +516,7 @@ export class EngineHost {
       ...nodeAccessLogRoutes(accessLog('far')),
       ...nodeTaskLogRoutes(this.taskLogs.far.search),
       ...nodeBindSourceRoutes(probe('far')),
+      ...nodeBindFileRoutes(new BindVolumes(farDeps)),
       ...nodeDiskUsageRoutes({ report: async () => this.storeUsage }),
       ...nodeHandoverRoutes(farDeps.membership),
     ]);
@@ -533,6 +536,7 @@ export class EngineHost {
       ...volumeRoutesOfNodes(routes, relay),
       ...volumeRestoreRoutes({ ...deps, ...relay, ...ownArchives }),
       ...bindSourceRoutes({ ...relay, ...deps, probe: probe('own') }),
+      ...bindFileRoutes({ ...relay, ...deps, bindVolumes: new BindVolumes(deps) }),
       ...replicationRoutes({ ...relay, ...deps, dial: async () => undefined }),
       ...diskUsageRoutes({
         ...deps,

@@ -17,6 +17,7 @@ import {
   withOverrides,
 } from '../../shared/project/preview/overrides.ts';
 import { readPlan } from '../../shared/project/preview/read-plan.ts';
+import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, specDifference } from '../../shared/project/steps/io/difference.ts';
 import { stackPath } from '../../shared/project/steps/release.ts';
@@ -86,7 +87,9 @@ export async function previewStackRollback(
   const preview = await withOverrides(checksPlans ? OVERRIDES : [], (allowed) =>
     previewRollback(cluster, stack, bodyOf(to, allowed)),
   );
+  const plan = await readPlan(cluster, preview.change);
   const start = async (allowed: Allowed) => {
+    await prepareBinds(cluster, stack, preview.binds);
     await cluster.post(
       `${stackPath(stack)}/rollback`,
       bodyOf(preview.release.RollbackTo ?? to, allowed),
@@ -94,7 +97,8 @@ export async function previewStackRollback(
   };
   return {
     ...preview,
-    ...(await readPlan(cluster, preview.change)),
+    ...plan,
+    findings: [...plan.findings, ...preview.binds.findings],
     canCopy: features.has('data-carries'),
     start,
   };

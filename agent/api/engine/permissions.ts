@@ -87,6 +87,9 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /stacks/{name}/releases/{number}',
   'POST /stacks/{name}/releases',
   'POST /stacks/{name}/check',
+  // The handlers authorize the volume of the bind.
+  'POST /stacks/{name}/binds/compare',
+  'POST /stacks/{name}/binds/prepare',
   'POST /stacks/{name}/rollback',
   'POST /stacks/{name}/cancel',
   'POST /stacks/{name}/prune',

@@ -1,7 +1,33 @@
+import type { FileChoices } from '../../../shared/project/resolve/bind-conflicts.ts';
 import type { ImageRules } from '../../../shared/project/resolve/image-choice.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import type { Flags } from '../../command-line/command.ts';
 import { PROJECT_FLAGS } from '../../project/project-flags.ts';
+
+export const CONFLICT_FLAGS = {
+  'keep-file': {
+    value: 'PATH',
+    many: true,
+    about: "In a conflict at or below this path of a writable bind, keep the tasks' version",
+  },
+  'overwrite-file': {
+    value: 'PATH',
+    many: true,
+    about: "In a conflict at or below this path, replace the tasks' version with the project's",
+  },
+} as const satisfies Flags;
+
+export function fileChoicesOf(
+  flags: Partial<Record<keyof typeof CONFLICT_FLAGS, readonly string[] | undefined>>,
+): FileChoices {
+  const [keep, overwrite] = [flags['keep-file'] ?? [], flags['overwrite-file'] ?? []];
+  // An empty value, as from an unset variable, would otherwise select every file.
+  const invalid = [...keep, ...overwrite].find((path) => /^(\/|$)/.test(path));
+  if (invalid === undefined) return { keep, overwrite };
+  throw new UsageError(
+    `invalid path "${invalid}" for --keep-file or --overwrite-file: expected a path relative to the project, as the plan prints it`,
+  );
+}
 
 export const LOAD_FLAGS = {
   ...PROJECT_FLAGS,
@@ -17,6 +43,7 @@ export const LOAD_FLAGS = {
   'accept-changes': {
     about: 'Give existing services the Compose meaning of their keys, as listed by "stack diff"',
   },
+  ...CONFLICT_FLAGS,
   'with-registry-auth': {
     about: 'Send the registry credentials from "shoal login" or "docker login" to the nodes',
   },

@@ -10,7 +10,9 @@ import {
 import type { PullPolicy } from '../../../shared/project/compose/pull-policy.ts';
 import type { Stack } from '../../../shared/project/compose/stack.ts';
 import { checkGroupSupport } from '../../../shared/project/resolve/availability-groups.ts';
-import type { Project } from '../../../shared/project/resolve/client.ts';
+import { type FileChoices, NO_CHOICES } from '../../../shared/project/resolve/bind-conflicts.ts';
+import { compareCopies } from '../../../shared/project/resolve/bind-copies.ts';
+import type { BindFiles, Project } from '../../../shared/project/resolve/client.ts';
 import { type ConvertedStack, StackConverter } from '../../../shared/project/resolve/converter.ts';
 import type { ImageRules } from '../../../shared/project/resolve/image-choice.ts';
 import { ImageLookups } from '../../../shared/project/resolve/image-lookups.ts';
@@ -24,6 +26,7 @@ import {
   replicationSteps,
 } from '../../../shared/project/resolve/replication.ts';
 import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
+import { fingerprintsOf } from '../../../shared/shipped/io/fingerprints.ts';
 import type { Call } from '../../command-line/command.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { registryLogins } from '../../image/io/registry-logins.ts';
@@ -32,7 +35,7 @@ import type { ProjectFiles } from '../../project/io/read-project.ts';
 import { projectFiles } from '../../project/io/selected-project.ts';
 import { servicesIn } from '../../project/stack-name.ts';
 import { buildsOf, type ComposeBuild, currentImages } from './builds.ts';
-import { type LOAD_FLAGS, parseImageRules } from './flags.ts';
+import { fileChoicesOf, type LOAD_FLAGS, parseImageRules } from './flags.ts';
 import { localBindFiles } from './io/bind-files.ts';
 import { withCheckedLabels } from './labels.ts';
 import { chooseMeanings, type Meanings } from './meanings.ts';
@@ -50,11 +53,13 @@ type LoadOptions = Readonly<{
   prune: boolean;
   /** Gives all services the newest meaning, including those that were deployed with an older one. */
   acceptChanges: boolean;
+  fileChoices?: FileChoices;
 }>;
 
 export type LoadedStack = Readonly<{
   stack: string;
   prune: boolean;
+  fileChoices: FileChoices;
   source: ProjectFiles;
   project: Project;
   /** The cluster's open version gates. */
@@ -88,6 +93,7 @@ export async function load(
     imageRules: parseImageRules(flags.pull, flags['resolve-image'], Date.now()),
     prune: flags.prune ?? false,
     acceptChanges: flags['accept-changes'] ?? false,
+    fileChoices: fileChoicesOf(flags),
   });
 }
 
@@ -95,7 +101,7 @@ export async function load(
 export async function resolveProject(
   engine: Engine,
   source: ProjectFiles,
-  { stack, imageRules, prune, acceptChanges }: LoadOptions,
+  { stack, imageRules, prune, acceptChanges, fileChoices = NO_CHOICES }: LoadOptions,
 ): Promise<LoadedStack> {
   const readServices = () => servicesIn(engine)(stack);
   const specsOf = (all: readonly ServiceJson[]) => all.map(({ Spec }) => withDeclaredMounts(Spec));
@@ -109,7 +115,11 @@ export async function resolveProject(
   );
   const projectOf = (meaningOf: MeaningOf) =>
     withoutBuilds(source.load(meaningOf, stack), published);
-  const files = localBindFiles(engine.isRemote);
+  const files: BindFiles = {
+    ...localBindFiles(engine.isRemote),
+    compare: (version, entries) =>
+      compareCopies(engine, stack, { ...version, Files: fingerprintsOf(entries) }),
+  };
   const converter = new StackConverter(engine, {
     stack,
     directory: source.directory,
@@ -139,7 +149,7 @@ export async function resolveProject(
     return { specs, wanted, replication: await replicationSteps(engine, input) };
   };
   const loaded: LoadedStack = {
-    ...{ stack, prune, source, project, features, meanings, published, live },
+    ...{ stack, prune, fileChoices, source, project, features, meanings, published, live },
     ...(await resolve(live)),
     builds: buildsOf(project, stack, source.name),
     isBuilt: false,

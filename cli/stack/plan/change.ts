@@ -9,6 +9,7 @@ import { nodeOf } from '../../../shared/project/compose/node.ts';
 import { type Need, readStack, type Stack } from '../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';
+import { type BindPlan, planBinds } from '../../../shared/project/resolve/bind-conflicts.ts';
 import type { StorageChange } from '../../../shared/project/resolve/binds.ts';
 import { desiredFiles, withFileVersions } from '../../../shared/project/resolve/desired-files.ts';
 import { existingNetworkNotes } from '../../../shared/project/resolve/existing-networks.ts';
@@ -36,7 +37,7 @@ import { fileVariables } from './file-variables.ts';
 import { filesOf, type PlanInput, transitionOf } from './findings.ts';
 import { uncheckedImages, withLiveImages, withWantedImages } from './images.ts';
 import { type Notes, notesOf } from './notes.ts';
-import { readRerunStates, rerunSteps } from './rerun-steps.ts';
+import { readRerunStates, rerunSteps, withRestarts } from './rerun-steps.ts';
 
 /** Everything that a deployment would change. */
 export type StackChange = Readonly<{
@@ -75,6 +76,7 @@ export type StackChange = Readonly<{
   builds: readonly ComposeBuild[];
   held: readonly HeldChange[];
   storage: StorageChange;
+  binds: BindPlan;
   outdated: readonly OutdatedFiles[];
 }> &
   Notes;
@@ -115,8 +117,16 @@ export async function stackChange(
       : { ...before, services: before.services.filter(({ Name }) => inFile.has(Name)) };
   const steps = stepsBetween(kept, after, new Set(networkNames.values()));
   const volumes = volumeSteps(after.volumes, liveVolumes);
-  const reruns = rerunSteps(after, steps, states);
-  const serviceSteps = [...steps, ...reruns].map((step) =>
+  const binds = planBinds(
+    storage.shipments.flatMap(({ update }) => update ?? []),
+    loaded.fileChoices,
+  );
+  const updated = withRestarts(
+    steps,
+    binds.restarts.filter((name) => specs.some(({ Name }) => Name === name)),
+  );
+  const reruns = rerunSteps(after, updated, states);
+  const serviceSteps = [...updated, ...reruns].map((step) =>
     recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
   );
   const hasSources = features.has('stack-sources');
@@ -147,7 +157,12 @@ export async function stackChange(
     skipped,
     planInput: {
       transition: transitionOf(specs, serviceSteps, networkNames, replication.names),
-      findings: [...elsewhere, ...uncheckedImages(skipped), ...replication.findings],
+      findings: [
+        ...elsewhere,
+        ...uncheckedImages(skipped),
+        ...replication.findings,
+        ...binds.findings,
+      ],
       facts: {
         rotatedSecrets: files.rotated,
         heldImages: heldImagesOf(wanted.images),
@@ -175,6 +190,7 @@ export async function stackChange(
     builds: loaded.builds,
     held,
     storage,
+    binds,
     outdated: [...files.outdated, { kind: 'secret', objects: shipped.outdated }],
   };
 }

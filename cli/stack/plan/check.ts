@@ -44,7 +44,11 @@ export async function checkChange(
     throw unsupportedFlag('--keep-data');
   const { refusals, warnings = [], facts } = await managersCheck(engine, change, options);
   const findings = await findingsOf(engine, change, facts, keepsData);
-  return { refusals: [...unappliedRefusals(change.skipped), ...refusals], warnings, findings };
+  return {
+    refusals: [...unappliedRefusals(change.skipped), ...change.binds.refusals, ...refusals],
+    warnings,
+    findings,
+  };
 }
 
 /** Returns the dry run of a deployment with `--keep-data`. */

@@ -56,6 +56,23 @@ export function rerunSteps(
   });
 }
 
+/** Returns the steps with updates that replace the tasks of existing services. */
+export function withRestarts(steps: readonly Step[], names: readonly string[]): readonly Step[] {
+  const isUpdated = (name: string) =>
+    steps.some((step) => step.kind === 'update' && step.name === name);
+  return [
+    ...steps.map(
+      (step): Step =>
+        step.kind === 'update' && !step.replaces && names.includes(step.name)
+          ? { ...step, replaces: true, change: (spec) => forced(step.change(spec)) }
+          : step,
+    ),
+    ...names
+      .filter((name) => !isUpdated(name))
+      .map((name): Step => ({ kind: 'update', name, replaces: true, change: forced })),
+  ];
+}
+
 /** Returns the update that runs a service again, if it needs one. `tasks` are those of its current spec. */
 function rerunOf(
   service: ServiceJson,

@@ -25,6 +25,8 @@ export type Database = Readonly<{
   /** The data directories that no other program uses. A writable mount there identifies an image with another name. */
   directories: readonly string[];
   layout?: DataLayout;
+  /** The name of a file that is only in its data directory. */
+  marker?: string;
   /** Whether only a new major version changes the format of the data. */
   hasStableMinors?: true;
   /** The default ports, except the one in `client` and those that other programs commonly use. */
@@ -45,6 +47,7 @@ export const POSTGRES = {
     ...['timescaledb', 'timescaledb-ha', 'pgautoupgrade'],
   ],
   server: 'postgres',
+  marker: 'PG_VERSION',
   processes: 'postgres|postmaster|pg_resetwal|pg_ctl(cluster)? (.* )?(re)?start',
   directories: [POSTGRES_HOME, '/bitnami/postgresql'],
   layout: {
@@ -100,6 +103,7 @@ export const DATABASES: readonly Database[] = [
     name: 'MySQL',
     images: ['mysql', 'mysql-server', 'mariadb', 'mariadb-galera', 'percona', 'percona-server'],
     server: 'mysqld',
+    marker: 'ibdata1',
     processes: '(mysqld|mariadbd)(.safe)?',
     directories: ['/var/lib/mysql', '/bitnami/mysql', '/bitnami/mariadb'],
     layout: {
@@ -115,6 +119,7 @@ export const DATABASES: readonly Database[] = [
     name: 'MongoDB',
     images: ['mongo', 'mongodb', 'mongodb-community-server', 'percona-server-mongodb'],
     server: 'mongod',
+    marker: 'WiredTiger',
     directories: ['/data/db', '/bitnami/mongodb'],
     layout: {
       directory: '/data/db',

@@ -121,6 +121,22 @@ type Fields = {
   'database-emptied': OfService & { image: string };
   /** Each of the `ports` is that of a database or of an internal route, or was restricted to an address before. */
   'port-published': OfService & { ports: readonly string[] };
+  /** Both the project and the tasks have changed `files` of a writable bind. Without a `choice`, the release is refused. */
+  'bind-conflict': {
+    services: readonly string[];
+    files: readonly string[];
+    nodes: readonly string[];
+    cause: 'file' | 'database' | 'outdated-node';
+    choice?: 'keep' | 'overwrite';
+  };
+  /** The files of a deployed bind cannot be read. Without `isKept`, the release is refused. */
+  'bind-unshipped': {
+    services: readonly string[];
+    source: string;
+    reason: string;
+    isKept: boolean;
+  };
+  'bind-unchecked': { services: readonly string[]; source: string; reasons: readonly string[] };
   'host-dropped': OfService & { hosts: readonly string[] };
   'variable-emptied': OfService & { variables: readonly string[] };
   'change-overwritten': Differing & { changedBy?: Readonly<{ release: number; user: string }> };
@@ -153,6 +169,8 @@ type Fields = {
     unable: readonly string[];
   };
   'not-replicated': Unreplicated & { volume: string };
+  /** The volume lacks files of the version that its services already have. */
+  'bind-outdated': { source: string; nodes: readonly string[] };
   'service-created': Differing;
   'service-updated': Differing;
   'service-removed': Differing;
@@ -197,6 +215,9 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'initialization-skipped': 'surprising',
   'secret-in-image': 'surprising',
   'port-published': 'surprising',
+  'bind-conflict': 'surprising',
+  'bind-unshipped': 'surprising',
+  'bind-unchecked': 'surprising',
   'host-dropped': 'surprising',
   'variable-emptied': 'surprising',
   'change-overwritten': 'surprising',
@@ -209,6 +230,7 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'replication-started': 'ordinary',
   'replication-cost': 'ordinary',
   'not-replicated': 'ordinary',
+  'bind-outdated': 'ordinary',
   'service-created': 'ordinary',
   'service-updated': 'ordinary',
   'service-removed': 'ordinary',

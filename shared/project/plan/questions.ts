@@ -18,6 +18,9 @@ function hasEvidence(finding: Finding): boolean {
     case 'secret-in-image':
       return finding.isServed;
     case 'unchecked':
+    case 'bind-conflict':
+    case 'bind-unshipped':
+    case 'bind-unchecked':
     case 'initialization-skipped':
       return false;
     default:

@@ -78,6 +78,22 @@ const UNCHECKED: Readonly<Record<UncheckedFact['check'], (service: string) => st
   'newer-image': (service) => `${service} gets the newest image of its tag`,
 };
 
+const MAX_LISTED_FILES = 20;
+const shortList = (files: readonly string[]) =>
+  files.length > MAX_LISTED_FILES
+    ? `${list(files.slice(0, MAX_LISTED_FILES))} and ${files.length - MAX_LISTED_FILES} more`
+    : list(files);
+
+const CONFLICTS: Readonly<
+  Record<Finding<'bind-conflict'>['cause'], (files: string, nodes: string) => string>
+> = {
+  file: (files, nodes) => `both the project and the tasks on ${nodes} have changed ${files}`,
+  database: (files, nodes) =>
+    `the project has changed files in ${files}, where a database has its data on ${nodes}`,
+  'outdated-node': (files, nodes) =>
+    `the project has changed files in ${files}, to which tasks have written on ${nodes}. A node before version 0.7.0 cannot update single files`,
+};
+
 const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => string } = {
   'data-replaced': ({ service, path, from, to, isNew }) =>
     `${service} loses its data at ${path}, because ${storageText(to)}${isNew && to.kind !== 'temporary' ? ', which is new,' : ''} replaces ${storageText(from)}`,
@@ -144,6 +160,19 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `the image of ${service} contains the ${counted('secret file', paths)}${isServed ? ', which its web server can send to visitors' : ''}. Exclude such files in .dockerignore, and pass their values with env_file or secrets`,
   'port-published': ({ service, ports }) =>
     `${service} publishes the new ${counted('port', ports)}, which anyone who can reach a node can connect to`,
+  'bind-conflict': ({ files, nodes, cause, choice }) =>
+    [
+      CONFLICTS[cause](shortList(files), list(nodes)),
+      ...(choice === 'keep' ? ["The project's changes there are not applied"] : []),
+      ...(choice === 'overwrite'
+        ? ["The project's version overwrites what the tasks have written there"]
+        : []),
+    ].join('. '),
+  'bind-unshipped': ({ source, reason }) => `no change in ${source} is applied: ${reason}`,
+  'bind-unchecked': ({ source, reasons }) =>
+    `cannot check ${source} for conflicts: ${list(reasons)}. A file that a task has changed there is not updated`,
+  'bind-outdated': ({ source, nodes }) =>
+    `Replace the tasks that mount ${source}, because its files on ${list(nodes)} are outdated`,
   'host-dropped': ({ service, hosts }) =>
     `${service} no longer serves the ${counted('host name', hosts)}`,
   'variable-emptied': ({ service, variables }) =>
@@ -201,6 +230,21 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
 /** Returns the text of a finding, without the prefix of its class. */
 export function findingText<Code extends FindingCode>(finding: Finding<Code>): string {
   return printable(TEXTS[finding.code as Code](finding));
+}
+
+/** Returns how to decide a conflict. */
+export function conflictRemedy(finding: Finding<'bind-conflict' | 'bind-unshipped'>): string {
+  const { files, cause } =
+    'files' in finding ? finding : { files: [finding.source], cause: undefined };
+  const [only = '', second] = files;
+  const path = second === undefined && /^[\w./-]+$/.test(only) ? only : 'PATH';
+  const keep = `run the command with --keep-file ${path}`;
+  if (cause === undefined) return `To deploy with the files that the volume has, ${keep}`;
+  if (cause === 'outdated-node')
+    return `Upgrade that node. To deploy without these changes, ${keep}`;
+  if (cause === 'database')
+    return `Shoal never merges such a directory, so mount the changed files from another one. To deploy without these changes, ${keep}`;
+  return `To keep the tasks' version, ${keep}. To replace it with the project's, use --overwrite-file ${path}${path === 'PATH' ? '. PATH is a file or a directory around it' : ''}`;
 }
 
 export function headingText({ cluster, stack, files = [] }: PlanHeading): string {

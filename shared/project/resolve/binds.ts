@@ -8,6 +8,7 @@ import { absolutePath, mountPathOf } from '../compose/paths.ts';
 import { Entry } from '../compose/reader.ts';
 import type { Stack } from '../compose/stack.ts';
 import { withNamedVolumes } from './anonymous-volumes.ts';
+import { usesOfVolume } from './bind-copies.ts';
 import {
   type BindDecision,
   type BindFacts,
@@ -29,7 +30,7 @@ import {
   withGroups,
 } from './place-groups.ts';
 import { type BindReplacements, volumesBelow, withBinds } from './replace-binds.ts';
-import { type Shipment, type ShipmentRequest, shipmentOf } from './shipments.ts';
+import { type Shipment, type ShipmentRequest, shipmentOf, withUpdate } from './shipments.ts';
 import { lookUpSources } from './source-lookup.ts';
 import type { SummaryLine } from './summary-line.ts';
 
@@ -163,7 +164,7 @@ export class StackBinds {
       ...new Map([...decisions.values(), ...inner].map((it) => [it.source, it])).values(),
     ];
     const volumes = roots.filter(({ kind }) => kind === 'volume');
-    const shipments: Shipment[] = [];
+    const packed: Shipment[] = [];
     for (const decision of roots.filter(({ kind }) => kind !== 'host')) {
       const root = absolutePath(directory, decision.source);
       const request: ShipmentRequest = {
@@ -174,9 +175,9 @@ export class StackBinds {
         hollow: volumesBelow({ directory, volumes }, root, decision).map(({ path }) => path),
       };
       const ship = () => shipmentOf(request, { ...facts, live, files: this.#files });
-      shipments.push(await once(this.#shipments, request, ship));
+      packed.push(await once(this.#shipments, request, ship));
     }
-    const replacements: BindReplacements = {
+    const replacements: Omit<BindReplacements, 'secretOf'> = {
       stack,
       directory,
       volumes,
@@ -185,14 +186,29 @@ export class StackBinds {
         const decision = byPath.get(path);
         return decision && { path, decision };
       },
-      secretOf: (source) => shipments.find((each) => each.source === source)?.secret ?? '',
     };
+    const servicesWith = (all: readonly Shipment[]) => {
+      const secretOf = (source: string) => all.find((each) => each.source === source)?.secret ?? '';
+      return services.map((spec) => withBinds(spec, { ...replacements, secretOf }));
+    };
+    const wanted = servicesWith(packed);
+    const shipments = await Promise.all(
+      packed.map((one) => {
+        const key = [
+          one.secret,
+          ...[live, wanted].map((specs) => usesOfVolume(specs, bindVolumeName(stack, one.source))),
+        ];
+        return once(this.#shipments, key, () =>
+          withUpdate(one, wanted, { stack, live, files: this.#files }),
+        );
+      }),
+    );
     const described = sources.flatMap((bind) => {
       const decision = decisions.get(bind.source);
       return decision === undefined ? [] : { bind, decision };
     });
     return {
-      services: services.map((spec) => withBinds(spec, replacements)),
+      services: servicesWith(shipments),
       sources: volumes.map(({ source }) => source),
       shipments,
       summary: described.map(({ bind, decision }) => ({
@@ -252,9 +268,7 @@ function summaryOf(bind: BindSource, decision: BindDecision, facts: BindFacts): 
   if (nodes?.some(({ Sources }) => Sources[name] === 'written'))
     return `${volume}, which has written data`;
   if (isDeployed || hasVolume(facts, bind.source))
-    return hasFiles
-      ? `${volume}, which gets the project's files until a service writes to it`
-      : volume;
+    return hasFiles ? `${volume}, which gets the project's changes` : volume;
   const start = `${volume}, which starts ${hasFiles ? "with the project's files" : 'empty'}`;
   // The volume can remain from a removed stack, on a node whose volumes are unknown.
   const isNew = nodes?.every(({ Sources }) => Sources[name] === 'missing') ?? false;

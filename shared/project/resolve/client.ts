@@ -1,3 +1,4 @@
+import type { BindConflictJson, BindVersionJson } from '../../docker/api/bind-files.ts';
 import type { ShippedEntry, ShippedPackage } from '../../shipped/archive.ts';
 import type { Loaded } from '../compose/load.ts';
 import type { ClusterApi } from '../steps/apply.ts';
@@ -14,6 +15,21 @@ export type LocalFiles = Readonly<{
   notes: readonly string[];
 }>;
 
+/** A node before version 0.7.0 applies no file to a written volume, which is a conflict of the kind `outdated-node`. */
+type ConflictKind = BindConflictJson['Kind'] | 'outdated-node';
+
+export type BindCopy = Readonly<{
+  /** Empty for a node before version 0.7.0, which takes no decisions. */
+  nodeId: string;
+  hostname: string;
+  isInUse: boolean;
+  changes: number;
+  conflicts: readonly Readonly<{ path: string; kind: ConflictKind; isKept: boolean }>[];
+}>;
+
+/** `copies` are those that lack the version. `unchecked` has the reasons why there can be others. */
+export type BindCopies = Readonly<{ copies: readonly BindCopy[]; unchecked: readonly string[] }>;
+
 /** Provides the sources of binds. The CLI reads them from disk, and the dashboard has only what is deployed. */
 export type BindFiles = Readonly<{
   /** Whether the daemon is on another machine. */
@@ -22,6 +38,8 @@ export type BindFiles = Readonly<{
   /** Reads the file or directory `root` of the project in `directory`, without the content of the paths in `hollow`. */
   read: (directory: string, root: string, hollow: readonly string[]) => LocalFiles;
   pack: (entries: readonly ShippedEntry[], salt: string) => Promise<ShippedPackage>;
+  /** Compares the files of a writable bind with its volume on the nodes. */
+  compare?: (version: BindVersionJson, entries: readonly ShippedEntry[]) => Promise<BindCopies>;
   /** If present, deployed binds stay as they are. Returns the secret that holds the deployed files of a source. */
   deployedSecret?: (source: string) => string | undefined;
 }>;

@@ -16,15 +16,19 @@ import {
 import { base64Of } from '../../text/base64.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { Step } from '../steps/steps.ts';
+import { type BindUpdate, usesOfVolume } from './bind-copies.ts';
 import { type BindDecision, type BindFacts, isOfProject } from './bind-decisions.ts';
-import { mountsOf } from './bind-records.ts';
-import type { BindFiles } from './client.ts';
+import type { BindCopy, BindFiles } from './client.ts';
 
 /** The files of one source. `package` is absent if the services keep their current secret. */
 export type Shipment = Readonly<{
   source: string;
   secret: string;
   package?: ShippedPackage;
+  /** The files of a writable bind whose source is in the project. */
+  entries?: readonly ShippedEntry[];
+  /** The result of `withUpdate`. */
+  update?: BindUpdate;
   notes: readonly string[];
 }>;
 
@@ -45,45 +49,87 @@ export async function shipmentOf(request: ShipmentRequest, context: Context): Pr
   const { source, kind } = request.decision;
   const deployed = context.files.deployedSecret?.(source);
   if (deployed !== undefined) return { source, secret: deployed, notes: [] };
-  if (kind !== 'volume') return packed(request, context);
+  if (kind !== 'volume') {
+    const { entries: _, ...shipment } = await packed(request, context);
+    return shipment;
+  }
   const path = absolutePath(context.directory, source);
   const volume = bindVolumeName(context.stack, source);
-  const { secret, subpaths } = deployedSeed(context.live, volume);
+  const { secret, services, databases } = usesOfVolume(context.live, volume);
   const hasFiles = isOfProject({ source }) && context.files.exists(path);
   const kept = (notes: readonly string[]) => ({ source, secret: secret ?? '', notes });
   if (secret !== undefined && !hasFiles) return kept([]);
 
-  const statesOf = (state: string) =>
-    (context.nodes ?? []).filter(({ Sources }) => (Sources[volume] ?? 'unknown') === state);
-  const written = statesOf('written').map(({ Hostname }) => Hostname);
-  let shipment: Shipment;
   try {
-    shipment = await packed(request, context);
+    const { entries, ...shipment } = await packed(request, context);
+    return hasFiles ? { ...shipment, entries } : shipment;
   } catch (error) {
     if (secret === undefined || !isShoalError(error, 'invalid-argument')) throw error;
-    return kept([`volume ${volume} keeps its files: ${messageOf(error)}`]);
+    // A database that has run locally often leaves a directory that is large or unreadable.
+    if (databases.includes(CONTENT_PATH))
+      return kept([`volume ${volume} keeps its files: ${messageOf(error)}`]);
+    const update = {
+      source,
+      secret,
+      deployed: secret,
+      services,
+      databases,
+      copies: [],
+      unchecked: [],
+    };
+    return { ...kept([]), update: { ...update, problem: messageOf(error) } };
   }
-  if (shipment.secret === secret || !hasFiles) return shipment;
-  const isCertain = context.nodes !== undefined && statesOf('unknown').length === 0;
-  if (written.length === 0) {
-    if (isCertain || secret === undefined) return shipment;
-    const note = `the changes to ${source} are not applied if a service has written to volume ${volume}`;
-    return { ...shipment, notes: [...shipment.notes, note] };
-  }
-  const note = `the project's ${source} is not applied, because a service has written to volume ${volume} on ${written.join(', ')}. Change the data with "shoal cp". Files that deployments must update need their own source with :ro`;
-  const needsNewPath = request.mounted.some(
-    (each) => each !== path && !subpaths.has(`${CONTENT_PATH}/${below(path, each)}`),
+}
+
+/**
+ * Compares the shipment of a writable bind with the nodes' copies of its volume. `services` are the specs with that shipment.
+ * They keep their secret if no node would apply any file, so that a local database does not restart the deployed one.
+ */
+export async function withUpdate(
+  shipment: Shipment,
+  services: readonly ServiceSpecJson[],
+  { stack, live, files }: Pick<Context, 'stack' | 'live' | 'files'>,
+): Promise<Shipment> {
+  const { source, secret, entries, notes } = shipment;
+  if (entries === undefined || files.compare === undefined) return shipment;
+  const volume = bindVolumeName(stack, source);
+  const [before, { databases, ...after }] = [
+    usesOfVolume(live, volume),
+    usesOfVolume(services, volume),
+  ];
+  const found = await files.compare(
+    { Source: source, Secret: secret, Databases: databases },
+    entries,
   );
-  // Do not restart the services for files that no node would apply.
-  if (secret !== undefined && isCertain && !needsNewPath && statesOf('present').length === 0)
-    return kept([note]);
-  return { ...shipment, notes: [...shipment.notes, note] };
+  const deployed = before.secret;
+  // An older node does not report the version that it has.
+  const copies = found.copies.filter(({ nodeId }) => nodeId !== '' || secret !== deployed);
+  const update = {
+    ...found,
+    copies,
+    source,
+    secret,
+    deployed,
+    services: after.services,
+    databases,
+  };
+  const isFutile = ({ changes, conflicts }: BindCopy) =>
+    changes === 0 &&
+    conflicts.length > 0 &&
+    conflicts.every(({ kind }) => kind === 'shipped-database' || kind === 'outdated-node');
+  const isKept =
+    copies.length > 0 &&
+    copies.every(isFutile) &&
+    found.unchecked.length === 0 &&
+    [...after.subpaths].every((subpath) => before.subpaths.has(subpath));
+  if (deployed === undefined || deployed === secret || !isKept) return { ...shipment, update };
+  return { source, secret: deployed, notes, update: { ...update, secret: deployed } };
 }
 
 async function packed(
   { decision, mounted, hollow }: ShipmentRequest,
   { stack, directory, files }: Context,
-): Promise<Shipment> {
+): Promise<Shipment & Required<Pick<Shipment, 'entries'>>> {
   const { source } = decision;
   const root = absolutePath(directory, source);
   const local =
@@ -91,13 +137,14 @@ async function packed(
       ? files.read(directory, root, hollow)
       : { entries: [emptyDirectory('')], notes: [] };
   const paths = [...mounted, ...hollow].map((path) => below(root, path)).sort();
-  const made = await files.pack(withDirectories(local.entries, paths), `${stack} ${source}`);
+  const entries = withDirectories(local.entries, paths);
+  const made = await files.pack(entries, `${stack} ${source}`);
   const more = local.notes.length - MAX_LISTED_NOTES;
   const notes = [
     ...local.notes.slice(0, MAX_LISTED_NOTES),
     ...(more > 0 ? [`${more} more files of ${source} are omitted or changed`] : []),
   ];
-  return { source, secret: `${stack}_bind.${made.version}`, package: made, notes };
+  return { source, secret: `${stack}_bind.${made.version}`, package: made, entries, notes };
 }
 
 /** Adds a directory for each of the paths that is missing, unless a file or link is in its way. */
@@ -113,22 +160,6 @@ function withDirectories(
   };
   for (const path of paths) add(path);
   return [...all.values()];
-}
-
-/** Returns the secret that deployed services have for a volume, and the paths in the volume that they mount. */
-function deployedSeed(live: readonly ServiceSpecJson[], volume: string) {
-  const uses = live.flatMap((spec) =>
-    mountsOf(spec)
-      .filter(({ Source }) => Source === volume)
-      .map(({ Target, VolumeOptions }) => ({
-        subpath: VolumeOptions?.Subpath,
-        secret: spec.TaskTemplate.ContainerSpec?.Secrets?.find(({ File }) => File?.Name === Target),
-      })),
-  );
-  return {
-    secret: uses.find(({ secret }) => secret !== undefined)?.secret?.SecretName,
-    subpaths: new Set(uses.map(({ subpath }) => subpath)),
-  };
 }
 
 /** Returns the steps that create the secrets of shipments, except for those in `secrets`. */

@@ -15,6 +15,7 @@ const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
 
 test('every name that was ever announced is still announced', (t) => {
   const unreleased: readonly string[] = [
+    'bind-merges',
     'data-deletion',
     'internal-routes',
     'replica-copies',

@@ -4,7 +4,7 @@ import type { SourceState, SourceStatesJson } from '../../../../shared/docker/ap
 import { isShoalError } from '../../../../shared/errors.ts';
 import { hasFiles, lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
-import { isWritten } from '../../../containers/shipped/io/seeded-volume.ts';
+import { isWritten } from '../../../containers/shipped/io/written-state.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 
 const TIMEOUT_MS = 5_000;

@@ -2,7 +2,9 @@ import { Limiter } from '../../../../shared/async/limiter.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { databaseOf } from '../../../../shared/model/service/database-of.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
+import { dataPathsIn } from '../../../../shared/model/volume/database-paths.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import { unpack } from '../../../../shared/shipped/io/package.ts';
 import type { ContainerConfig, ContainerMount, Runtime } from '../../runtime/types.ts';
@@ -41,14 +43,16 @@ export class ShippedMounts implements ShippedFiles {
     const added: ContainerMount[] = [];
     for (const { id, name, target, value, blobDigest } of secrets) {
       const read = () => unpack(value, () => this.#deps.readBlob(blobDigest, taskId, signal));
-      const volume = seededVolumeAt(config, target);
+      const volume = seededRootOf(config.mounts.find((mount) => mount.target === target));
       if (volume !== undefined) await requireTreeResponding(volume.root, { signal });
       await this.#lock.run(async () => {
         if (volume !== undefined) {
-          if (await seedVolume(volume.root, { version: name, subpath: volume.subpath, read }))
-            return;
-          const fields = { volume: volume.name, task: taskId };
-          this.#deps.log.info('kept a written volume instead of applying changed files', fields);
+          const { root, subpath } = volume;
+          const databases = dataPathsIn(databaseOfContainer(config), target, subpath);
+          const kept = await seedVolume(root, { version: name, subpath, databases, read });
+          const fields = { volume: volume.name, task: taskId, conflicts: kept.length };
+          if (kept.length > 0)
+            this.#deps.log.warn('kept written files instead of their shipped version', fields);
           return;
         }
         const source = await this.#memory.ensure(id, read);
@@ -85,8 +89,13 @@ const READ_ONLY_BIND = {
   relabel: 'shared',
 } as const;
 
-function seededVolumeAt({ mounts }: ContainerConfig, target: string) {
-  const mount = mounts.find((each) => each.target === target);
+function databaseOfContainer({ image, entrypoint, cmd, mounts }: ContainerConfig) {
+  const volumes = mounts.flatMap((mount) => (mount.type === 'volume' ? mount : []));
+  return databaseOf({ image, command: entrypoint, args: cmd, mounts: volumes });
+}
+
+/** Returns the volume of a mount that can have shipped files, with the volume's data directory. */
+export function seededRootOf(mount: ContainerMount | undefined) {
   if (mount?.type !== 'volume' || !['local', REPLICATED_DRIVER].includes(mount.driver ?? ''))
     return undefined;
   const { name, source, subpath = '' } = mount;

@@ -10,7 +10,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import type { Container } from '../../runtime/types.ts';
-import { seededState } from '../../shipped/io/seeded-volume.ts';
+import { seededState } from '../../shipped/io/written-state.ts';
 import { KnownFiles } from '../../shipped/known-files.ts';
 import { isOutdated } from '../copy-choice.ts';
 import type { Volume } from '../types.ts';

@@ -4,6 +4,13 @@ import type { CreatedReleaseJson, ReleaseJson } from '../../../docker/api/releas
 import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../docker/api/swarm.ts';
 import type { SpecChange } from '../../plan/json-facts.ts';
+import {
+  type BindPlan,
+  type FileChoices,
+  NO_CHOICES,
+  planBinds,
+} from '../../resolve/bind-conflicts.ts';
+import { rollbackUpdates } from '../../resolve/bind-copies.ts';
 import { type ClusterApi, ofStack } from '../../steps/apply.ts';
 import { type DifferenceLine, specDifference } from '../../steps/io/difference.ts';
 import { stackPath } from '../../steps/release.ts';
@@ -17,6 +24,8 @@ export type RollbackPreview = Readonly<{
   change: SpecChange;
   /** Why the nodes or the data would prevent the rollback. Older managers report that only in the release's warnings. */
   refusals: readonly string[];
+  /** The plan for the files of writable binds. `refusals` includes its refusals, and the rollback needs its preparations. */
+  binds: BindPlan;
 }>;
 
 /** The fields of `POST /stacks/{name}/rollback` that a preview reads. */
@@ -38,6 +47,7 @@ export async function previewRollback(
   api: ClusterApi,
   stack: string,
   body: RollbackBody,
+  choices: FileChoices = NO_CHOICES,
 ): Promise<RollbackPreview> {
   const path = `${stackPath(stack)}/rollback`;
   const {
@@ -51,14 +61,16 @@ export async function previewRollback(
     ({ Name, Action, Spec }) =>
       (Action === 'keep' ? live.find((spec) => spec.Name === Name) : Spec) ?? [],
   );
+  const binds = planBinds(await rollbackUpdates(api, stack, live, after), choices);
   return {
+    binds,
     release: Release,
     steps: Release.Services.flatMap(({ Action, Name }) =>
       Action === 'keep' ? [] : [{ kind: Action, name: Name }],
     ),
     difference: specDifference(live, after, stack, networks),
     change: { before: live, after, networks, reported: Facts, keepsData: body.KeepData },
-    refusals: Refusals,
+    refusals: [...Refusals, ...binds.refusals],
   };
 }
 

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { accessLogRoutes } from '../../../../agent/api/access-log/routes.ts';
 import { blobRoutes } from '../../../../agent/api/binds/blob-routes.ts';
+import { bindFileRoutes } from '../../../../agent/api/binds/file-routes.ts';
 import { bindSourceRoutes } from '../../../../agent/api/binds/source-routes.ts';
 import { diskUsageRoutes } from '../../../../agent/api/disk-usage/routes.ts';
 import type { EngineDeps } from '../../../../agent/api/engine/deps.ts';
@@ -20,6 +21,7 @@ const ROUTES = [
   ...engineRoutes({} as EngineDeps),
   ...recommendationRoutes({} as never),
   ...bindSourceRoutes({} as never),
+  ...bindFileRoutes({} as never),
   ...accessLogRoutes({} as never),
   ...taskLogRoutes({} as never),
   ...diskUsageRoutes({} as never),

@@ -7,11 +7,20 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { readProject } from '../../../../cli/project/io/read-project.ts';
 import { localBindFiles } from '../../../../cli/stack/load/io/bind-files.ts';
+import type { BindConflictJson, BindCopyJson } from '../../../../shared/docker/api/bind-files.ts';
 import type { SourceState } from '../../../../shared/docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { derivedVolumeKey } from '../../../../shared/model/volume/derived-volumes.ts';
 import type { MeaningOf } from '../../../../shared/project/compose/meaning.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
+import { findingText } from '../../../../shared/project/plan/text.ts';
+import {
+  type FileChoices,
+  NO_CHOICES,
+  planBinds,
+} from '../../../../shared/project/resolve/bind-conflicts.ts';
+import { compareCopies } from '../../../../shared/project/resolve/bind-copies.ts';
 import { StackBinds } from '../../../../shared/project/resolve/binds.ts';
 import { separateCopyNotes } from '../../../../shared/project/resolve/place-groups.ts';
 import { socketNotes } from '../../../../shared/project/resolve/socket-notes.ts';
@@ -20,6 +29,8 @@ import { unpack } from '../../../../shared/shipped/io/package.ts';
 type Cluster = Readonly<{
   /** The states of a source on the nodes n1, n2 and n3. Other sources are missing. `.` is the project's directory. */
   sources?: Readonly<Record<string, readonly SourceState[]>>;
+  /** The results of a comparison on those nodes, or `no route` for a manager of version 0.6.0. */
+  copies?: readonly BindCopyJson[] | 'no route';
   live?: readonly ServiceSpecJson[];
   down?: string;
   replicated?: readonly string[];
@@ -71,12 +82,15 @@ function project(t: ExecutionContext, script = '') {
         ...(usesHosts && { Nodes }),
       };
     };
-    const binds = new StackBinds(
-      { get: get as never },
-      'app',
-      directory,
-      localBindFiles(cluster.isRemote === true),
-    );
+    const post = async () => {
+      const { copies = [] } = cluster;
+      if (copies === 'no route') throw Object.assign(new Error('page not found'), { status: 404 });
+      return { Nodes: copies.map((Copy, at) => ({ ID: NODES[at], Hostname: NODES[at], Copy })) };
+    };
+    const binds = new StackBinds({ get: get as never }, 'app', directory, {
+      ...localBindFiles(cluster.isRemote === true),
+      compare: (version) => compareCopies({ get, post } as never, 'app', version),
+    });
     const stack = await binds.resolve(
       readStack(loaded.tree, 'app', meaningOf),
       loaded,
@@ -404,22 +418,112 @@ test('a forged record does not turn a bind into a host path', async (t) => {
   ]);
 });
 
-test('changed files update a service, unless its volume has been written', async (t) => {
+const compared = (Changes: number, ...conflicts: string[]): BindCopyJson => ({
+  State: 'compared',
+  InUse: true,
+  Changes,
+  Conflicts: conflicts.map((text) => {
+    const [Kind, path] = text.split(' ') as [BindConflictJson['Kind'], string];
+    return { Kind, Path: `content/${path}` };
+  }),
+});
+
+/** Deploys `./data`, and changes one of its files. */
+async function edited(t: ExecutionContext) {
   const { resolve, shell } = project(t, 'mkdir data; echo 1 >data/a');
   const services = mounting('./data:/data');
   const { live } = await resolve(services);
   shell('touch data/a');
-  t.deepEqual((await resolve(services, { live })).live, live);
+  const unchanged = await resolve(services, { live, copies: [compared(1)] });
   shell('echo 2 >data/a');
-  const applied = await resolve(services, { live, sources: { [DATA]: ['present'] } });
-  t.notDeepEqual(applied.live, live);
-  t.deepEqual(applied.notes, []);
-  const kept = await resolve(services, { live, sources: { [DATA]: ['written'] } });
-  t.deepEqual(kept.live, live);
-  t.regex(kept.notes.join(), /is not applied, because a service has written to volume \S+ on n1/);
-  t.regex((await resolve(services, { live, usesHosts: false })).notes.join(), /are not applied if/);
+  const plan = async (cluster: Cluster, choices: Partial<FileChoices> = {}) => {
+    const next = await resolve(services, { live, ...cluster });
+    const updates = next.shipments.flatMap(({ update }) => update ?? []);
+    const found = planBinds(updates, { ...NO_CHOICES, ...choices });
+    return {
+      ...found,
+      isUpdated: !sameValue(next.live, live),
+      text: found.findings.map(findingText).join('\n'),
+    };
+  };
+  return { plan, shell, live, unchanged };
+}
+
+test('changed files update a service, also if its volume has been written', async (t) => {
+  const { plan, shell } = await edited(t);
+  t.like(
+    await plan({ sources: { [DATA]: ['written'] }, copies: [compared(1)], usesHosts: false }),
+    {
+      isUpdated: true,
+      text: '',
+      preparations: [{ Nodes: ['n1'], Strict: true }],
+    },
+  );
   shell('rm -r data');
-  t.deepEqual((await resolve(services, { live })).live, live);
+  t.like(await plan({ copies: [compared(1)] }), { isUpdated: false, text: '' });
+});
+
+test('a conflict is refused until the longest matching path decides it', async (t) => {
+  const { plan } = await edited(t);
+  const copies = [
+    compared(0, 'file a', 'file conf/b'),
+    { ...compared(0, 'file stale'), InUse: false },
+  ];
+  t.regex(
+    (await plan({ copies })).refusals.join(),
+    /^both .* on n1 have changed \.\/data\/a, \.\/data\/conf\/b\. .*--keep-file PATH/,
+  );
+  t.regex(
+    (await plan({ copies }, { keep: ['data/con', 'data/a'] })).refusals.join(),
+    /--overwrite-file \.\/data\/conf\/b$/,
+  );
+  const decided = await plan({ copies }, { keep: ['.'], overwrite: ['./data/conf/'] });
+  t.deepEqual(decided.refusals, []);
+  t.like(decided.preparations, [{ Keep: ['content/a'], Overwrite: ['content/conf/b'] }]);
+});
+
+test("a database is never overwritten, and the project's own copy of it restarts nothing", async (t) => {
+  const { plan } = await edited(t);
+  const { refusals } = await plan({ copies: [compared(0, 'database db')] }, { overwrite: ['.'] });
+  t.regex(refusals.join(), /never merges such a directory.* --keep-file \.\/data\/db$/);
+  const kept = await plan({ copies: [compared(0, 'shipped-database db')] }, { overwrite: ['.'] });
+  t.deepEqual([kept.isUpdated, kept.refusals, kept.preparations], [false, [], []]);
+  t.regex(kept.text, /not applied/);
+});
+
+test('a volume that lacks the deployed files gets new tasks', async (t) => {
+  const { unchanged, live } = await edited(t);
+  t.deepEqual(unchanged.live, live);
+  const updates = unchanged.shipments.flatMap(({ update }) => update ?? []);
+  t.deepEqual(planBinds(updates, NO_CHOICES).restarts, ['app_web']);
+});
+
+test('a written volume on a node of version 0.6.0 is a conflict as a whole', async (t) => {
+  const { plan } = await edited(t);
+  for (const copies of [[{ State: 'outdated' }], 'no route'] as const) {
+    t.like(await plan({ copies, sources: { [DATA]: ['present'] } }), { isUpdated: true, text: '' });
+    const written = { copies, sources: { [DATA]: ['written'] } } as const;
+    t.regex(
+      (await plan(written, { overwrite: ['.'] })).refusals.join(),
+      /Upgrade that node.* --keep-file \.\/data$/,
+    );
+    const kept = await plan(written, { keep: ['data'] });
+    t.deepEqual([kept.isUpdated, kept.refusals, kept.preparations], [false, [], []]);
+  }
+});
+
+test('a source that can no longer be shipped is refused until it is kept', async (t) => {
+  const { plan, shell } = await edited(t);
+  shell('truncate -s 101M data/large');
+  t.regex((await plan({})).refusals.join(), /exceeds the limit.* --keep-file \.\/data$/);
+  const kept = await plan({}, { keep: ['.'] });
+  t.deepEqual([kept.isUpdated, kept.refusals], [false, []]);
+});
+
+test('a node that cannot be checked is reported', async (t) => {
+  const { plan } = await edited(t);
+  const { text } = await plan({ copies: [{ State: 'unchecked', Problem: 'it is down' }] });
+  t.regex(text, /^cannot check \.\/data for conflicts: n1 \(it is down\)/);
 });
 
 test('a node that is down holds up only the binds outside of the project', async (t) => {

@@ -1,0 +1,170 @@
+// Compares the nodes' copies of a writable bind with the version of its files that a release would run.
+
+import type {
+  BindCompareJson,
+  BindCopiesJson,
+  BindCopyJson,
+  NodeBindCopyJson,
+} from '../../docker/api/bind-files.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { messageOf } from '../../errors.ts';
+import { databaseOf } from '../../model/service/database-of.ts';
+import { dataPathsIn } from '../../model/volume/database-paths.ts';
+import { bindVolumeName } from '../../model/volume/derived-volumes.ts';
+import { CONTENT_PATH } from '../../shipped/archive.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+import { stackPath } from '../steps/release.ts';
+import { mountsOf, recordsOf } from './bind-records.ts';
+import { type BindCopies, statusOfError } from './client.ts';
+import { lookUpSources } from './source-lookup.ts';
+
+/** A version of the files of a source, and what its volume has on the nodes. */
+export type BindUpdate = BindCopies &
+  Readonly<{
+    source: string;
+    secret: string;
+    /** The secret that the services have now. */
+    deployed: string | undefined;
+    /** The services that mount the volume. */
+    services: readonly string[];
+    databases: readonly string[];
+    /** Why the project's files cannot be shipped. `secret` is then the deployed one. */
+    problem?: string;
+  }>;
+
+type Api = Pick<ClusterApi, 'get' | 'post'>;
+
+/** Returns how services use the volume of a source. */
+export function usesOfVolume(specs: readonly ServiceSpecJson[], volume: string) {
+  const uses = specs.flatMap((spec) => {
+    const { Image = '', Command = [], Args = [], Secrets } = spec.TaskTemplate.ContainerSpec ?? {};
+    const mounts = mountsOf(spec).map(({ Target = '', ReadOnly = false }) => ({
+      target: Target,
+      readOnly: ReadOnly,
+    }));
+    return mountsOf(spec)
+      .filter(({ Source }) => Source === volume)
+      .map(({ Target = '', VolumeOptions: { Subpath = '' } = {} }) => ({
+        service: spec.Name,
+        subpath: Subpath,
+        secret: Secrets?.find(({ File }) => File?.Name === Target)?.SecretName,
+        databases: dataPathsIn(
+          databaseOf({ image: Image, command: Command, args: Args, mounts }),
+          Target,
+          Subpath,
+        ),
+      }));
+  });
+  return {
+    secret: uses.find(({ secret }) => secret !== undefined)?.secret,
+    services: [...new Set(uses.map(({ service }) => service))],
+    subpaths: new Set(uses.map(({ subpath }) => subpath)),
+    databases: [...new Set(uses.flatMap(({ databases }) => databases))],
+  };
+}
+
+/** Asks the nodes what they would do with a version. A failure is a result, because the nodes never overwrite without a choice. */
+export async function compareCopies(
+  api: Api,
+  stack: string,
+  request: BindCompareJson,
+): Promise<BindCopies> {
+  let nodes: readonly NodeBindCopyJson[] | undefined;
+  try {
+    nodes = (await api.post<BindCopiesJson>(`${stackPath(stack)}/binds/compare`, request)).Nodes;
+  } catch (error) {
+    if (typeof statusOfError(error) !== 'number') throw error;
+    if (statusOfError(error) !== 404) return { copies: [], unchecked: [messageOf(error)] };
+  }
+  const outdated = nodes?.filter(({ Copy }) => Copy.State === 'outdated').map(({ ID }) => ID);
+  const older =
+    outdated?.length === 0
+      ? undefined
+      : await olderCopies(api, bindVolumeName(stack, request.Source), outdated);
+  // A copy that no task uses is a leftover if another one is in use.
+  const isUsed = nodes?.some(({ Copy }) => Copy.InUse);
+  const relevant = (nodes ?? []).filter(({ Copy }) => Copy.InUse !== false || !isUsed);
+  const copies = relevant
+    .filter(({ Copy }) => Copy.State === 'compared')
+    .map(({ ID, Hostname, Copy: { InUse = false, Changes = 0, Conflicts = [] } }) => ({
+      nodeId: ID,
+      hostname: Hostname,
+      isInUse: InUse,
+      changes: Changes,
+      conflicts: Conflicts.map(({ Path, Kind, Kept = false }) => ({
+        path: Path,
+        kind: Kind,
+        isKept: Kept,
+      })),
+    }));
+  const unchecked = relevant.flatMap(({ Hostname, Copy }) => {
+    const problem = problemOf(Copy);
+    return problem === undefined ? [] : `${Hostname} (${problem})`;
+  });
+  return {
+    copies: [...copies, ...(older?.copies ?? [])],
+    unchecked: [...unchecked, ...(older?.unchecked ?? [])],
+  };
+}
+
+function problemOf({ State, Problem }: BindCopyJson): string | undefined {
+  if (State === 'unknown-version') return 'it has no record of those files';
+  return State === 'unchecked' ? (Problem ?? 'no reason was given') : undefined;
+}
+
+/** Returns the copies on the nodes that update a volume only as a whole. Without `ids`, the manager is such a node. */
+async function olderCopies(
+  api: Api,
+  volume: string,
+  ids: readonly string[] | undefined,
+): Promise<BindCopies> {
+  const found = await lookUpSources(api, [volume]);
+  const Nodes = found.Nodes ?? found.VolumeNodes;
+  if (Nodes === undefined)
+    return {
+      copies: [],
+      unchecked: ['nodes before version 0.7.0, which apply no file to a written volume'],
+    };
+  const nodes = Nodes.filter(({ ID }) => ids?.includes(ID) ?? true).map((node) => ({
+    ...node,
+    state: node.Sources[volume] ?? 'unknown',
+  }));
+  const whole = { path: CONTENT_PATH, kind: 'outdated-node', isKept: false } as const;
+  return {
+    copies: nodes
+      .filter(({ state }) => state === 'written' || state === 'present')
+      .map(({ ID, Hostname, state }) => ({
+        nodeId: '',
+        hostname: Hostname || ID,
+        isInUse: false,
+        changes: state === 'written' ? 0 : 1,
+        conflicts: state === 'written' ? [whole] : [],
+      })),
+    unchecked: nodes
+      .filter(({ state }) => state === 'unknown')
+      .map(({ Hostname, Problem = 'the lookup failed' }) => `${Hostname} (${Problem})`),
+  };
+}
+
+/** Compares the binds to which a rollback gives other files. */
+export async function rollbackUpdates(
+  api: Api,
+  stack: string,
+  before: readonly ServiceSpecJson[],
+  after: readonly ServiceSpecJson[],
+): Promise<BindUpdate[]> {
+  const records = after.flatMap(recordsOf).filter(({ kind }) => kind === 'volume');
+  const updates = [...new Set(records.map(({ source }) => source))].map(async (source) => {
+    const volume = bindVolumeName(stack, source);
+    const { secret, services, databases } = usesOfVolume(after, volume);
+    const deployed = usesOfVolume(before, volume).secret;
+    if (secret === undefined || secret === deployed) return [];
+    const found = await compareCopies(api, stack, {
+      Source: source,
+      Secret: secret,
+      Databases: databases,
+    });
+    return [{ source, secret, deployed, services, databases, ...found }];
+  });
+  return (await Promise.all(updates)).flat();
+}

@@ -1,0 +1,72 @@
+import test from 'ava';
+import { bindFileRoutes } from '../../../../agent/api/binds/file-routes.ts';
+import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
+import { nodeFixture } from '../../../support/objects.ts';
+
+const BODY = {
+  Source: './data',
+  Secret: 'shop_bind.1',
+  Databases: [],
+  Files: ['directory content'],
+};
+const PREPARATION = { ...BODY, Nodes: ['own'], Keep: [], Overwrite: [], Strict: true };
+
+const token = (role: Caller['role'], prefix: string): Caller => ({
+  ...SOCKET_CALLER,
+  role,
+  mayUseHosts: false,
+  scope: [{ prefixes: [prefix], labels: [] }],
+});
+
+async function post(action: 'compare' | 'prepare', caller: Caller, body: object) {
+  const objects = [
+    nodeFixture({ id: 'own', description: { hostname: 'h1', features: [...FEATURES] } }),
+    nodeFixture({ id: 'old', description: { hostname: 'h2', features: [] } }),
+  ];
+  const calls: string[] = [];
+  const routes = bindFileRoutes({
+    access: { control: () => ({ list: async () => ({ objects }) }) } as never,
+    hosts: { send: () => Promise.reject(new Error('unexpected')) },
+    nodeId: () => 'own',
+    clock: new ManualClock(),
+    bindVolumes: {
+      compare: async (name, { Files }) => {
+        calls.push(`compare ${name} with ${Files?.length ?? 'no'} files`);
+        return { State: Files ? 'compared' : 'unknown-version' };
+      },
+      prepare: async (name) => void calls.push(`prepare ${name}`),
+    },
+  });
+  const handler = routes.find(([pattern]) => pattern.endsWith(action))?.[1];
+  const call = {
+    caller,
+    params: { name: 'shop' },
+    json: async () => body,
+    signal: new AbortController().signal,
+  };
+  await handler?.(call as never);
+  return calls;
+}
+
+test("an operator's token reaches the binds of its own stack, without the hosts permission", async (t) => {
+  const [caller, volume] = [token('operator', 'shop_'), 'shop_bind-data-d888200a'];
+  t.deepEqual(await post('compare', caller, BODY), [
+    `compare ${volume} with no files`,
+    `compare ${volume} with 1 files`,
+  ]);
+  t.deepEqual(await post('prepare', caller, PREPARATION), [`prepare ${volume}`]);
+});
+
+test('other teams, viewers and malformed requests are refused', async (t) => {
+  for (const action of ['compare', 'prepare'] as const) {
+    await t.throwsAsync(post(action, token('operator', 'blog_'), PREPARATION), {
+      message: /outside of the scope/,
+    });
+    await t.throwsAsync(post(action, token('viewer', 'shop_'), PREPARATION), {
+      message: /requires the operator role/,
+    });
+    await t.throwsAsync(post(action, SOCKET_CALLER, { Source: 1 }), { message: /^invalid body/ });
+  }
+});
