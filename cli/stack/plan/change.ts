@@ -108,7 +108,6 @@ export async function stackChange(
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const renamed = withFileVersions(wanted, files.names);
   const after = withLiveSettings(withWantedImages(renamed, wanted.images), specs, features);
-  const skipped = skippedInputsOf(wanted);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -121,6 +120,7 @@ export async function stackChange(
     storage.shipments.flatMap(({ update }) => update ?? []),
     loaded.fileChoices,
   );
+  const skipped = skippedInputsOf(wanted, binds.findings);
   const updated = withRestarts(
     steps,
     binds.restarts.filter((name) => specs.some(({ Name }) => Name === name)),

@@ -1,13 +1,46 @@
 import { withoutDigest } from '../../docker/reference.ts';
+import type { Finding } from '../plan/findings.ts';
 import type { SkippedInput } from '../verdict/inputs.ts';
 import type { ConvertedStack } from './converter.ts';
 import type { ImageChoice } from './image-choice.ts';
 
 const HOLDS = { data: 'an upgrade can convert data', policy: 'the pull policy keeps it' };
 
-/** Returns the inputs of a converted stack that its deployment does not bring up to date. */
-export function skippedInputsOf({ images }: Pick<ConvertedStack, 'images'>): SkippedInput[] {
-  return [...images].flatMap(([service, choice]) => skippedImage(service, choice) ?? []);
+/** Returns the inputs of a converted stack that its deployment does not bring up to date. `ofBinds` are the findings of `planBinds`. */
+export function skippedInputsOf(
+  { images }: Pick<ConvertedStack, 'images'>,
+  ofBinds: readonly Finding[] = [],
+): SkippedInput[] {
+  return [
+    ...[...images].flatMap(([service, choice]) => skippedImage(service, choice) ?? []),
+    ...ofBinds.flatMap(skippedFiles),
+  ];
+}
+
+/** A conflict without a choice is omitted, because `planBinds` refuses it. */
+function skippedFiles(finding: Finding): SkippedInput[] {
+  if (finding.code === 'bind-unchecked') {
+    const { services, source: name, reasons } = finding;
+    const reason = reasons.join(', ');
+    return services.map((service) => ({
+      service,
+      kind: 'file',
+      name,
+      result: 'unchecked',
+      reason,
+    }));
+  }
+  if (finding.code !== 'bind-conflict' || finding.choice !== 'keep') return [];
+  const [first = '', ...others] = finding.files;
+  const name = others.length === 0 ? first : `${first} and ${others.length} more`;
+  const reason = `the tasks' version on ${finding.nodes.join(', ')} is kept`;
+  return finding.services.map((service) => ({
+    service,
+    kind: 'file',
+    name,
+    result: 'held',
+    reason,
+  }));
 }
 
 function skippedImage(

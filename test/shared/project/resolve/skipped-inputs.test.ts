@@ -1,0 +1,27 @@
+import test from 'ava';
+import type { Finding } from '../../../../shared/project/plan/findings.ts';
+import { skippedInputsOf } from '../../../../shared/project/resolve/skipped-inputs.ts';
+
+const services = ['shop_web'];
+const CONFLICT: Finding<'bind-conflict'> = {
+  code: 'bind-conflict',
+  services,
+  files: ['./src/a.js', './src/b.js'],
+  nodes: ['h1'],
+  cause: 'file',
+};
+
+test('a kept file is held, a bind on a silent node is unchecked, and an overwritten file is not skipped', (t) => {
+  const skipped = skippedInputsOf({ images: new Map() }, [
+    { ...CONFLICT, choice: 'keep' },
+    { ...CONFLICT, choice: 'overwrite' },
+    { code: 'bind-unchecked', services, source: './src', reasons: ['h2 is down'] },
+  ]);
+  t.deepEqual(
+    skipped.map(({ name, result, reason }) => `${name}: ${result}, ${reason}`),
+    [
+      "./src/a.js and 1 more: held, the tasks' version on h1 is kept",
+      './src: unchecked, h2 is down',
+    ],
+  );
+});
