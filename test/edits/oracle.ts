@@ -240,6 +240,12 @@ const checkReplacement: Check = function* (change, success, plan) {
     mountsOf(from).filter(({ volume }) => !mountsOf(others).some((each) => each.volume === volume));
   const reasons = [
     ...(['variables', 'secrets', 'files'] as const).flatMap((field) => changedKeys(change, field)),
+    // The plan names the changed files of a writable bind by its path in the container.
+    ...mountsOf(now)
+      .filter(({ volume }) =>
+        changedKeys(change, 'files').some((key) => volume.includes(`-${key}-`)),
+      )
+      .map(({ path }) => path),
     ...now.filter(({ imageId }) => imageId !== old[0]?.imageId).map(({ image }) => image),
     ...[...lacking(old, now), ...lacking(now, old)].flatMap((mount) => [
       mount.path,
