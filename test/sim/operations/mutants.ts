@@ -235,8 +235,8 @@ const ROWS: readonly Row[] = [
   ['the source of a move is not marked', CLEANUP, "kind === 'retire' ||", '', /is not marked/, KILLS],
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
   ['a placement group is ignored', 'manager/model/volumes/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
-  ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES],
-  ['all moves have one copy id', 'manager/operations/local-volumes/step.ts', 'fromPartial({ id, problem', "fromPartial({ id: 'same', problem", /to settle|has lost writes/, MOVES],
+  ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES, 14],
+  ['all moves have one copy id', 'manager/operations/local-volumes/step.ts', 'fromPartial({ id, problem', "fromPartial({ id: 'same', problem", /to settle|has lost writes/, MOVES, 2],
   // The steps of a plan
   ['the leader is upgraded first', `${PLAN}/step.ts`, 'id !== leaderId', 'id === leaderId', /precedes a follower/, plan('upgrade')],
   ['an upgrade starts with a batch of workers', `${PLAN}/step.ts`, '&& isProven ?', '?', /too many nodes/, plan('upgrade')],
@@ -311,7 +311,7 @@ const ROWS: readonly Row[] = [
   ['a renamed service starts before a recovery has restored its data', 'manager/safety/unrestored.ts', 'held.includes(name) && !mounted.includes(name)', 'false', /has lost writes|was not refused/, story('a service is renamed during a recovery')],
   ['an undo runs jobs', `${RELEASE}/rollback.ts`, '|| wouldRun)', ')', /a rollback ran the migration/, RELEASE_FAULTS],
   ['a release does not wait for its last service', `${RELEASE}/step.ts`, 'isSettled(states, optional)', 'true', /succeeded during an update/, RELEASE_FAULTS],
-  ['a release is not superseded', `${RELEASE}/releases.ts`, 'isRunning(newest) && end', 'false', /two releases/, RELEASES],
+  ['a release is not superseded', `${RELEASE}/releases.ts`, 'const previous = isRunning(newest)', 'const previous = false', /two releases/, RELEASES],
   ['an undo forgets a superseded release', `${RELEASE}/rollback.ts`, ' || baseSpecId !== undoSpecId', '', /wrong specs/, RELEASES],
   ['the specs for an undo are collected', `${RELEASE}/retention.ts`, ', one.baseSpecId, one.undoSpecId', '', /lost a spec/, RELEASES],
 ];

@@ -34,7 +34,7 @@ export const FAULTS: readonly Fault[] = [
       edit('safety/needed-copies.ts', 'isOfService(view, volume, nodeId) ||', ''),
     ],
     violation: /are deleted/,
-    seed: 1,
+    seed: 2,
   },
   {
     name: 'a service returns to the original of --keep-data',
@@ -47,13 +47,13 @@ export const FAULTS: readonly Fault[] = [
       edit('safety/retired-data.ts', 'if (transferredData(view).length === 0)', 'if (true)'),
     ],
     violation: /db.* lacks acknowledged writes/,
-    seed: 58,
+    seed: 7,
   },
   {
     name: 'an environment writes the host path of another',
     edits: [edit('safety/foreign-writers.ts', ', ...sameStorage(view, change, outside)', '')],
     violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
-    seed: 16,
+    seed: 12,
   },
   {
     name: 'a service wakes on a node without its uploads',
@@ -65,19 +65,19 @@ export const FAULTS: readonly Fault[] = [
       ),
     ],
     violation: /lacks acknowledged writes in \w+_uploads/,
-    seed: 26,
+    seed: 59,
   },
   {
     name: 'a drain restarts an autoscaled service without its uploads',
     edits: [NO_REPLICA_RECORDS],
     violation: /a drain has left the only copy/,
-    seed: 1,
+    seed: 101,
   },
   {
     name: 'an outage restarts a service without its uploads, and nothing is reported',
     edits: [NO_REPLICA_RECORDS],
     violation: /no problem says so/,
-    seed: 1,
+    seed: 10,
   },
   {
     name: 'node autoscaling deletes the host with the only copy',
