@@ -9,7 +9,7 @@ import type {
   BindPreparationJson,
   BindVersionJson,
 } from '../../../shared/docker/api/bind-files.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { arrayOf, isString, objectWith, optional, type Shape } from '../../../shared/json/shape.ts';
@@ -93,7 +93,24 @@ async function compare(deps: BindFileDeps, call: Call): Promise<BindCopiesJson> 
       (error: unknown): BindCopyJson => ({ State: 'unchecked', Problem: messageOf(error) }),
     ),
   }));
-  return { Nodes };
+  const isFound = Nodes.some(({ Copy }) => Copy.InUse || Copy.State === 'outdated');
+  if (isFound || !(await isClusterVolume(deps, call, volume))) return { Nodes };
+  const Problem = 'no running task mounts the replicated volume';
+  return { Nodes: [{ ID: '', Hostname: volume, Copy: { State: 'unchecked', Problem } }] };
+}
+
+async function isClusterVolume(
+  { access }: BindFileDeps,
+  call: Call,
+  name: string,
+): Promise<boolean> {
+  try {
+    const { spec } = await access.control(call.caller).get('volume', name, call.signal);
+    return spec?.name === name;
+  } catch (error) {
+    if (isShoalError(error, 'not-found')) return false;
+    throw error;
+  }
 }
 
 async function prepare(deps: BindFileDeps, call: Call): Promise<object> {

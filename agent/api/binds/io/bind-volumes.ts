@@ -32,7 +32,12 @@ export class BindVolumes {
   async prepare(name: string, preparation: Preparation): Promise<void> {
     const found = await this.#find(name);
     if (found === undefined) throw new ShoalError('not-found', `volume ${name} has moved`);
-    await writePreparation(found.root, preparation);
+    // After a failed start, no container would mount a replicated volume, so no later choice could reach it.
+    const isReachable = (await this.#localRoot(name)) === found.root;
+    await writePreparation(found.root, {
+      ...preparation,
+      Strict: preparation.Strict && isReachable,
+    });
   }
 
   /** A replicated volume is found only through a container that mounts it. */

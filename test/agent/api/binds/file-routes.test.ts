@@ -59,6 +59,19 @@ test("an operator's token reaches the binds of its own stack, without the hosts 
   t.deepEqual(await post('prepare', caller, PREPARATION), [`prepare ${volume}`]);
 });
 
+test('a replicated volume that no task mounts is reported as unchecked', async (t) => {
+  const objects = [nodeFixture({ id: 'own', description: { features: [...FEATURES] } })];
+  const get = async (_: string, name: string) => ({ spec: { name } });
+  const [[, handler] = []] = bindFileRoutes({
+    access: { control: () => ({ list: async () => ({ objects }), get }) },
+    nodeId: () => 'own',
+    bindVolumes: { compare: async () => ({ State: 'missing' }) },
+  } as never);
+  const { signal } = new AbortController();
+  const call = { caller: SOCKET_CALLER, params: { name: 'shop' }, json: async () => BODY, signal };
+  t.regex(JSON.stringify(await handler?.(call as never)), /unchecked.*no running task mounts/);
+});
+
 test('other teams, viewers and malformed requests are refused', async (t) => {
   for (const action of ['compare', 'prepare'] as const) {
     await t.throwsAsync(post(action, token('operator', 'blog_'), PREPARATION), {
