@@ -5,6 +5,7 @@ import { LOSS_CAUSES } from '../../../../shared/docker/api/server-loss.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
@@ -49,8 +50,9 @@ export class LossOracle {
     const ofNode = world.code
       .nodeLossesOf(source)(host.id)
       .services.filter((name) => name !== PEER);
-    // A stack that runs nothing and has no data gets no answer.
-    if (answer && ofNode.join() !== services.join())
+    // A stack that runs nothing and has no data gets no answer. The answer for a node reads only its stored report.
+    const stored = world.store.get('node', host.id)?.description?.contents;
+    if (answer && sameValue(stored, world.contentsOf(host)) && ofNode.join() !== services.join())
       world.fail('loss', `the answer for ${host.id} names ${ofNode}, and not ${services}`);
     const doubts = reasons.filter(
       ({ code, nodeId }) => !HARMLESS.includes(code) && ['', host.id].includes(nodeId),
