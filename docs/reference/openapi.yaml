@@ -9196,6 +9196,7 @@ components:
                       - competes
                       - host-ports
                       - group-of-two
+                      - group-no-majority
                       - data-down
                       - data-removed
                       - data-moving

@@ -34,6 +34,9 @@ export async function freshContents(
   const unsearched = new Set<string>();
   for (const { id, spec } of services) {
     await pause();
+    // A volume can have just moved to a node that runs none of the tasks.
+    for (const { nodeId } of store.byKey('location', 'service', spec?.name ?? ''))
+      if (searches.size < MAX_NODES / 2 && !searches.has(nodeId)) searches.set(nodeId, []);
     if (isJob(spec)) continue;
     const running = replicaTasks(store, id).filter(
       (task) =>
@@ -58,7 +61,7 @@ export async function freshContents(
   const ask = async (nodeId: string, tasks: readonly Task[]) => {
     const node = store.get('node', nodeId);
     // An older node has no stored report either, which the inventory explains.
-    if (node?.description?.contents === undefined) return;
+    if (node?.description?.contents === undefined || isDown(node)) return;
     const readyMs = new Map(
       tasks.map(({ status }) => [status?.container?.containerId ?? '', status?.atMs ?? 0]),
     );

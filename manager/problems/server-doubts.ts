@@ -22,6 +22,7 @@ const TEXTS = {
   competes: ({ node, service }: With<'node' | 'service'>) => `without ${node}, ${service} would compete with other services for a server`,
   'host-ports': ({ node, service }: With<'node' | 'service'>) => `without ${node}, ${service} would have its host ports at another address`,
   'group-of-two': ({ names }: With<'names'>) => `the availability group of ${names} has only two members, so one of them is no majority`,
+  'group-no-majority': ({ names }: With<'names'>) => `the availability group of ${names} has no majority of running members`,
   'data-down': ({ storage, node }: With<'storage' | 'node'>) => `${storage} is on ${node}, which is down`,
   'data-removed': ({ storage }: With<'storage'>) => `${storage} is on a node that was removed`,
   'data-moving': ({ storage }: With<'storage'>) => `${storage} is moving to another server`,

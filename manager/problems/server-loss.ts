@@ -230,7 +230,9 @@ export function nodeLossesOf(
 ): (nodeId: string) => NodeLoss {
   const check = mirror && new LossCheck(store, mirror);
   const runs = ({ id }: Service) =>
-    Iterator.from(store.tasksOfService(id)).some((task) => isActive(task) && task.status?.healthy);
+    Iterator.from(store.tasksOfService(id)).some(
+      (task) => isActive(task) && task.status?.healthy && !isDown(store.get('node', task.nodeId)),
+    );
   const survey = {
     facts: factsOf(store, new Map(), members),
     check,

@@ -183,9 +183,11 @@ function ofGroup(facts: Facts, group: readonly Member[]): (Tie | Doubt)[] {
       'cause' in one && one.cause === 'room' && awaited.includes(one.nodeId);
     return [...ofData, ...ofTasks.filter((one) => !isRepeated(one))];
   });
-  if (!isGroup || size !== 2 || byNode.size < 2) return found;
+  if (!isGroup) return found;
   const names = group.map(({ service }) => nameOf(service)).join(' and ');
-  return [...found, doubt('group-of-two', { names })];
+  if (size > 2 && running.length < required)
+    return [...found, doubt('group-no-majority', { names })];
+  return size === 2 && byNode.size > 1 ? [...found, doubt('group-of-two', { names })] : found;
 }
 
 /** Returns why a task that its service cannot spare would not be replaced on another node. */

@@ -35,6 +35,7 @@ export type DoubtCode =
   | 'competes'
   | 'host-ports'
   | 'group-of-two'
+  | 'group-no-majority'
   | 'data-down'
   | 'data-removed'
   | 'data-moving'

@@ -286,6 +286,7 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a long wait for the server', [service('web', 'a', waiting('replace-after 2h'))], /^Losing a would stop web, but .*\n.*shorten .*shoal.partition of web/],
   ['a long wait beside another replica', [service('web', 'ab', waiting('replace-after 2h'))], SURVIVES],
   ['a group of two', [member('x', 'a'), member('y', 'b')], /^It is unknown .*x and y has only two members/],
+  ['a group without a majority', [member('x', 'a'), member('y', 'a'), member('z', 'c')], /x and y and z has no majority of running members/, { down: 'a' }],
   ['the backup of one of several replicas', [service('db', 'ab', data('pg'))], /^Losing a would lose what was written since the backup .*\(pg\)\.\nLosing b .* no backup \(pg\)/, { cluster: backedUp('pg@a.a') }],
   ['a service that is held', [held(service('web', 'a'))], /^It is unknown .*web cannot start a task until its data is in place\.$/],
   ['a built image on one server', [service('web', 'a')], /^Losing a would stop web, .*\n.*has the image of web/, { holders: 'a' }],
