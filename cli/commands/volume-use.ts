@@ -44,7 +44,7 @@ export const use = command({
     const change = { Action: node ? 'use' : 'empty', Node: node?.ID, From: flags.from } as const;
     const changed = await changeLocation(engine, volume, change);
     if (changed.length === 0) printLine(`services can use ${volume} again`);
-    for (const { ID, Volume, NodeID, NodeName, PerNode } of changed) {
+    for (const { ID, Volume, NodeID, NodeName, PerNode, Services } of changed) {
       const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
       if (node && PerNode) {
         const names = others.map((one) => one.NodeName).join(', ');
@@ -54,6 +54,12 @@ export const use = command({
       }
       if (!node && before.some((one) => one.ID === ID && one.PerNode)) {
         printLine(`the replicas continue without the copy of volume ${Volume} on ${NodeName}`);
+        continue;
+      }
+      if (node && Services.length === 0) {
+        printLine(
+          `volume ${Volume} on ${NodeName} is the current copy, but no task moves there, because no service is tied to that volume`,
+        );
         continue;
       }
       const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID)?.NodeName;
