@@ -6,6 +6,7 @@ import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { other } from '../../../shared/reasons/codes.ts';
 import { needsInbound } from '../../model/nodes/outward-only.ts';
 import { availabilityGroupOf, otherMembersOf } from '../../model/services/availability-group.ts';
 import { networkNeeds } from '../../model/services/network-needs.ts';
@@ -21,6 +22,7 @@ import {
   unsettledNodes,
 } from '../../model/volumes/locations/replica-records.ts';
 import {
+  hasPlainVolumes,
   perNodeVolumes,
   placementGroupOf,
   runsOnOneNode,
@@ -60,7 +62,11 @@ export function groupOf(
   service: Service | undefined = store.get('service', tasks[0].serviceId),
 ): Group {
   const separate = separateGroupOf(store, cluster, tasks, service);
-  if (service === undefined) return separate;
+  if (service === undefined) {
+    // The orchestrator is about to remove these tasks. Without their service, no record would keep them from an old copy.
+    const isOrphan = tasks[0].serviceId !== '' && hasPlainVolumes(tasks[0].spec);
+    return isOrphan ? { ...separate, dataHold: other('its service was removed') } : separate;
+  }
   const perNode = recordsCopiesOf(store, service, tasks[0])
     ? perNodeVolumes(service, tasks[0].spec)
     : undefined;

@@ -221,6 +221,25 @@ test('ignore has no record, and a volume that several replicas mount has no sing
   t.false([...client.nodesOf('db'), ...client.nodesOf('many')].includes('n1'));
 });
 
+test('the waiting task of a service that is removed during a move does not start', async (t) => {
+  const { world, client } = await withDatabase();
+  const id = client.service('db')?.id ?? '';
+  await client.changeLocation('move', 'data', 'n2');
+  const waiting = () => [...world.store.tasksOfService(id)].find(({ nodeId }) => nodeId === '');
+  await world.until('the replacement', () => Boolean(waiting()?.status?.err));
+  const taskId = waiting()?.id;
+  const nodeIds = new Set<string>();
+  world.observers.push({
+    committed: ({ changes }) => {
+      for (const { table, object } of changes)
+        if (table === 'task' && object.id === taskId) nodeIds.add(object.nodeId);
+    },
+  });
+  await client.remove('service', id);
+  await world.run(5_000);
+  t.deepEqual([...nodeIds], ['']);
+});
+
 test('a new constraint moves the data, unless the other node has data of its own', async (t) => {
   const { world, client } = await withDatabase();
   world.host('n2').disk.put('data', 3);
