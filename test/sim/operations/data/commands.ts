@@ -1,4 +1,6 @@
 // The commands of the search for lost data. `test/inventory/state-changes.ts` says which of them each command of Shoal is.
+import { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { POOL_HOST_LABEL } from '../../../../shared/labels/names.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { STACK } from '../client.ts';
@@ -11,6 +13,7 @@ type Command = (session: Session) => Promise<unknown> | undefined;
 
 export const WEB = `${STACK}_web`;
 export const WEB_REPLICAS = ['autoscaled', 'autoscaled', 1, 2, 3] as const;
+const { ACTIVE, PAUSE } = NodeAvailability;
 const UPLOADS = `${STACK}_uploads`;
 const unchanged = <T>(spec: T) => spec;
 
@@ -117,7 +120,8 @@ export const COMMANDS = {
       ? undefined
       : it.drain(dataNode(it), 10_000, { keepVolumes: it.world.random.chance(0.3) }),
   async 'node activate'(it) {
-    for (const { id } of [...it.world.store.all('node')].filter(isDrained)) await it.activate(id);
+    for (const { id, spec } of [...it.world.store.all('node')])
+      if (spec?.availability !== ACTIVE) await it.activate(id);
   },
   'cluster reboot': (it) =>
     isOpen(it.plan)
@@ -143,8 +147,14 @@ export const COMMANDS = {
     const { world } = it;
     await it.setPool(world.random.between(1, 2));
     await world.run(5_000);
+    // The other nodes accept no tasks, as if they were full.
+    const full = [...world.store.sorted('node')].filter(
+      ({ spec }) => spec?.availability === ACTIVE && !(POOL_HOST_LABEL in spec.labels),
+    );
+    for (const { id } of full) await it.updateNode(id, { availability: PAUSE });
     await (world.random.chance(0.5) ? burst(it) : scaleWeb(it));
     await world.run(3_000);
+    for (const { id } of full) await it.activate(id);
     await it.setPool(0);
     await world.run(world.random.pick([0, 30_000]));
   },

@@ -85,8 +85,8 @@ export const FAULTS: readonly Fault[] = [
       NO_REPLICA_RECORDS,
       edit('operations/host-pool/runner.ts', 'items.find(isLastCopy)', 'undefined'),
     ],
-    violation: /writes in \w+ on shoal-\w+ are deleted/,
-    seed: 1,
+    violation: /writes in \w+_uploads on \w+ are deleted/,
+    seed: 4,
   },
 ];
 
