@@ -106,8 +106,10 @@ export class Session extends Client {
   /** Runs `shoal volume use`, which names the copy that it chooses. */
   async useCopy(source: string, nodeId: string): Promise<void> {
     await this.changeLocation('use', source, nodeId);
-    for (const stack of STACKS)
-      if (!this.writes.isNewest(stack, source, nodeId)) this.writes.giveUp(stack, source);
+    for (const stack of STACKS) {
+      if (this.writes.isNewest(stack, source, nodeId)) this.writes.separate(stack, source);
+      else this.writes.giveUp(stack, source);
+    }
   }
 
   giveUp(source: string): void {

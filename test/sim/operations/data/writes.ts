@@ -81,6 +81,16 @@ export class Writes {
     if (this.isCurrent(stack, from)) this.#data.set(`${stack} ${to}`, this.#dataAt(stack, from));
   }
 
+  /** A command has chosen a source, so a copy of it under another name no longer receives its writes. */
+  separate(stack: string, source: string): void {
+    const data = this.#dataAt(stack, source);
+    for (const [key, other] of this.#data) {
+      const name = key.slice(stack.length + 1);
+      if (other === data && name !== source && this.isCurrent(stack, name))
+        this.#data.set(key, { ...data });
+    }
+  }
+
   /** Reports whether a copy with the name of a source has the newest write of its data. */
   isCurrent(stack: string, source: string): boolean {
     const { lastWrite } = this.#dataAt(stack, source);
