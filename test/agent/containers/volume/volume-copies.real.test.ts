@@ -200,7 +200,7 @@ test('a task without a record gets the source of a move only if it was written s
   };
   const untouched = await moved();
   await untouched.node.copies.setAsideIfOutdated('data');
-  t.deepEqual(await contents(untouched.node), [`${ASIDE} c1 old`]);
+  t.regex((await contents(untouched.node)).join(), /^data-outdated-[\d-]+ c1 old$/);
 
   const { node, mountpoint } = await moved();
   // File times advance in ticks of a few milliseconds.
