@@ -4,7 +4,7 @@ import { listVolumeLocations } from '../../../manager/api/control/volumes/volume
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { Client, STACK } from './client.ts';
@@ -198,6 +198,16 @@ test('the copy of a removed node does not keep a drain from moving the remaining
   );
   await site.drainNode(second);
   t.false(site.copies.includes(second));
+});
+
+test("a provisioned host with a replica's copy is removed only by force", async (t) => {
+  const site = await Site.open(t);
+  const first = await site.startWeb({ replicas: 2 });
+  await site.updateNode(first, { labels: { [POOL_HOST_LABEL]: 'shoal-a' } });
+  site.world.depart(site.world.host(first));
+  await site.world.run(22_000);
+  await t.throwsAsync(site.remove('node', first), { message: /would delete its host/ });
+  await site.remove('node', first, true);
 });
 
 test('a stack is deleted with the copies of all its replicas, and can be deployed again', async (t) => {

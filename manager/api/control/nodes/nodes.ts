@@ -9,7 +9,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
-import { PUBLIC_ADDRESS_LABEL } from '../../../../shared/labels/names.ts';
+import { POOL_HOST_LABEL, PUBLIC_ADDRESS_LABEL } from '../../../../shared/labels/names.ts';
 import { checkLabels } from '../../../../shared/model/labels.ts';
 import { isPublicAddressLabel } from '../../../../shared/model/node/public-addresses.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
@@ -19,6 +19,7 @@ import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { checkFeature, unsupportedFeatureInUse } from '../../../model/version-gates.ts';
 import { hostnameOf, isReplicated } from '../../../model/volumes/claims.ts';
+import { replicaUsers } from '../../../model/volumes/locations/replica-copies.ts';
 import { nameOf, setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
 import type { ConsensusStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
@@ -123,9 +124,16 @@ export async function removeNode(
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
 }
 
-/** Throws if a service waits for a local volume on the node. A removed node cannot return with its data. */
-function checkNoData(view: ReadView, { id }: Node): void {
+/** Throws if a service waits for a local volume on the node, or if a replica's copy would be deleted with its host. A removed node cannot return with its data. */
+function checkNoData(view: ReadView, { id, spec }: Node): void {
+  const isDeleted = spec?.labels[POOL_HOST_LABEL] !== undefined;
   for (const location of view.byKey('location', 'node', id)) {
+    const [user] = isDeleted && location.nodeId === id ? replicaUsers(view, location) : [];
+    if (user !== undefined) {
+      throw precondition(
+        `node ${id} has a copy of volume ${location.volume}, which service ${nameOf(user)} uses, and node autoscaling would delete its host: start the node and run "shoal node rm", or remove it with --force`,
+      );
+    }
     const set = setOfLocation(view, location);
     const [member] = set.members;
     if (location.nodeId !== id || member === undefined || lossReason(view, set) === undefined)
