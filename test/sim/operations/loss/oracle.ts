@@ -2,7 +2,7 @@
 
 import type { LossSource } from '../../../../manager/problems/server-loss.ts';
 import { LOSS_CAUSES } from '../../../../shared/docker/api/server-loss.ts';
-import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability, type ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StackServerLoss } from '../../../../shared/gen/shoal/v1/operations.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
@@ -73,7 +73,8 @@ export class LossOracle {
       .flatMap(({ name }) => client.service(name)?.spec ?? [])
       .filter((spec) => !spec.mode?.$case.endsWith('Job') && replicasOf(spec) !== 0);
     const serving = specs.filter((spec) => this.#serves(spec));
-    const promised = (survives ? specs : serving).filter(
+    const lasting = serving.filter((spec) => !this.#endsWithDrain(spec, host));
+    const promised = (survives ? specs : lasting).filter(
       ({ name }) => !services.includes(name) && !isDoubted(name),
     );
     host.die();
@@ -89,6 +90,17 @@ export class LossOracle {
       if (!isRight) world.journal.note('needless', spec.name);
     }
     if (survives) this.#checkMemory();
+  }
+
+  /** Reports whether the drain of another host is about to stop a service whose new tasks already find no node. */
+  #endsWithDrain({ name }: ServiceSpec, lost: Host): boolean {
+    const { world, client } = this.#scene;
+    const isDrained = (id: string) =>
+      id !== lost.id && world.store.get('node', id)?.spec?.availability === NodeAvailability.DRAIN;
+    return (
+      client.nodesOf(name).every(isDrained) &&
+      client.tasks(name).some(({ nodeId }) => nodeId === '')
+    );
   }
 
   /** Returns the data that no other running host has. The members of a group copy their data to each other. */
