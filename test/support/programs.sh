@@ -15,17 +15,18 @@ fetch_programs() {
 programs_work() { "$1/usr/bin/redis-server" --version && "$1/usr/bin/python3.11" -I -c 'import aiosmtpd.smtp, ssl'; }
 
 fetch_postgres() {
-  # Only the compiler of queries needs LLVM, and no test enables it.
   unpack "$1" postgresql-15 postgresql-client-15 tzdata
-  rm -f "$1"/usr/lib/*-linux-gnu/lib{LLVM,z3}* "$1"/usr/lib/postgresql/*/lib/llvmjit*
+  # The compiler of queries needs LLVM, which is not unpacked.
+  rm -f "$1"/usr/lib/postgresql/*/lib/llvmjit*
 }
 postgres_works() { "$1/usr/lib/postgresql/15/bin/postgres" --version; }
 
-# Ubuntu's package installs a snap, and Debian's depends on a desktop's services.
+# Ubuntu's package installs a snap, and Debian's depends on a desktop's services. The headless shell has no windows, so it
+# needs less CPU time than the complete browser.
 fetch_chromium() {
-  unpack "$1" chromium chromium-common fonts-dejavu-core
+  unpack "$1" chromium-headless-shell chromium-common fonts-dejavu-core
   echo "<fontconfig><dir>$1/usr/share/fonts</dir><cachedir prefix=\"xdg\">fontconfig</cachedir></fontconfig>" >"$1/fonts.conf"
-  printf '#!/bin/sh\nFONTCONFIG_FILE="%s" exec "%s" "$@"\n' "$1/fonts.conf" "$1/usr/lib/chromium/chromium" >"$1/chromium"
+  printf '#!/bin/sh\nFONTCONFIG_FILE="%s" exec "%s" "$@"\n' "$1/fonts.conf" "$1/usr/lib/chromium/chromium-headless-shell" >"$1/chromium"
   chmod 755 "$1/chromium"
 }
 chromium_works() { "$1/chromium" --version; }

@@ -16,10 +16,7 @@ if [ "$version" = 15 ]; then
 else
   # These programs need the C library of their own release.
   files=$cache/postgres-17
-  fetch() {
-    UNPACK_DEPENDENCIES=yes bash "$here/../../support/unpack-packages.sh" "$1" trixie postgresql-17 tzdata
-    rm -f "$1"/usr/lib/*-linux-gnu/lib{LLVM,z3}*
-  }
+  fetch() { UNPACK_DEPENDENCIES=yes bash "$here/../../support/unpack-packages.sh" "$1" trixie postgresql-17 tzdata; }
   exists() { [ -x "$1/${programs[0]}" ]; }
   cached postgres-17 fetch exists
   libraries=$(echo "$files"/usr/lib/*-linux-gnu)
