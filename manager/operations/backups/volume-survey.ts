@@ -2,6 +2,7 @@ import { labeledConsistency, stacksOf } from '../../../shared/backups/volume-sel
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { VolumeBackupSettings } from '../../../shared/gen/shoal/v1/objects.ts';
+import { usesOfVolume } from '../../../shared/model/volume/service-volumes.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { selectedByName, withCoverage } from '../../../shared/volumes/backup-coverage.ts';
 import { collectReports } from '../../../shared/volumes/node-report.ts';
@@ -91,6 +92,27 @@ export async function surveyVolumes(
       ),
     ],
   };
+}
+
+/**
+ * Reports whether local volumes of one node were removed after the survey. A volume that the settings name, or that a
+ * service still mounts on any node, is missing rather than removed.
+ */
+export async function wereRemoved(
+  { store, clock, getFromNode: get }: NodeArchivesDeps,
+  settings: VolumeBackupSettings,
+  rows: readonly VolumeRowJson[],
+  signal: AbortSignal,
+): Promise<boolean> {
+  const node = store.get('node', rows[0]?.Nodes[0]?.ID ?? '');
+  const named = selectedByName(settings.selected, [...store.all('location')]);
+  const facts = { services: [...store.all('service')], locations: [] };
+  const isNeeded = ({ ID, Name }: VolumeRowJson) =>
+    ID !== '' || named.has(Name) || usesOfVolume(facts, Name).length > 0;
+  if (node === undefined || rows.some(isNeeded)) return false;
+  const [response] = await collectReports({ get, clock }, [node], 'names', signal);
+  const present = response?.report?.own.map(({ name }) => name);
+  return present !== undefined && rows.every(({ Name }) => !present.includes(Name));
 }
 
 /** Names a volume in an error or a warning. */

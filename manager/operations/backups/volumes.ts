@@ -18,7 +18,7 @@ import {
   type SeriesRun,
   type StoredSeries,
 } from './series.ts';
-import { subjectOf, surveyVolumes } from './volume-survey.ts';
+import { subjectOf, surveyVolumes, wereRemoved } from './volume-survey.ts';
 
 export type VolumeBackupDeps = NodeArchivesDeps &
   PausePermitDeps &
@@ -74,7 +74,12 @@ export async function backUpVolumes(
     }
     const group = await followMoves(deps, run.settings, surveyed, errors, signal);
     if (group.length === 0) continue;
-    const added = await backUpGroup(deps, { ...run, permits }, group, { errors, warnings }, signal);
+    const problems: Problems = { errors: [], warnings };
+    const added = await backUpGroup(deps, { ...run, permits }, group, problems, signal);
+    const missed = group.slice(added.length).map(({ row }) => row);
+    if (missed.length > 0 && (await wereRemoved(deps, run.settings, missed, signal)))
+      log.info('skipped removed volumes', { volumes: missed.map(subjectOf).join(', ') });
+    else errors.push(...problems.errors);
     for (const { row, series, backup } of added) {
       if (backup.hasShrunk) shrunk.push(backup.name);
       last = last.filter((one) => !series.has(one)).concat(parseBackupName(backup.name) ?? []);

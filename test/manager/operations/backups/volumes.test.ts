@@ -29,7 +29,7 @@ import { database, mounting, type Objects, readyOn } from '../../safety/support.
 
 const reportOf = (Outdated = false) => ({
   status: 200,
-  chunks: Readable.from([JSON.stringify({ Own: [{ Name: 'data', Outdated }] })]),
+  chunks: Readable.from([JSON.stringify({ Own: [{ Name: 'data', Driver: 'local', Outdated }] })]),
 });
 const archiveOf = (chunks: AsyncIterable<Uint8Array>, warnings: string[] = []) => ({
   status: 200,
@@ -44,8 +44,9 @@ async function clusterOf(
   nodeIds: readonly string[],
   location: VolumeLocation[] = [],
   objects: Objects = {},
+  selection: Partial<VolumeBackupSettings> = { selected: ['data'] },
 ) {
-  const settings = VolumeBackupSettings.fromPartial({ selected: ['data'] });
+  const settings = VolumeBackupSettings.fromPartial(selection);
   const schedule = BackupSchedule.fromPartial({ volumes: settings });
   const {
     store,
@@ -213,4 +214,24 @@ test('replicas that share a volume are paused together, although that exceeds th
   const { done, pauses } = await membersOn(['h1', 'h1', 'h2']);
   t.like(await done, { stored: 1, failed: 0 });
   t.regex(pauses.join(), /is paused for a backup/);
+});
+
+test('a volume that is removed during the run fails it only if the volume is still needed', async (t) => {
+  const failuresOf = async (selection: Partial<VolumeBackupSettings>, objects: Objects = {}) => {
+    const { backUp } = await clusterOf(['h1'], [], objects, selection);
+    let isRemoved = false;
+    const { errors } = await backUp(async (_node, path) => {
+      if (!path.startsWith(VOLUME_BACKUP_PATH))
+        return isRemoved ? { status: 200, chunks: Readable.from(['{}']) } : reportOf();
+      isRemoved = true;
+      throw new Error('no such volume');
+    });
+    t.true(isRemoved);
+    return errors;
+  };
+  const failure = ['volume data on h1: no such volume'];
+  t.deepEqual(await failuresOf({ all: true }), []);
+  t.deepEqual(await failuresOf({ selected: ['data'] }), failure);
+  const service = [database(mounting('volume', 'data'))];
+  t.deepEqual(await failuresOf({ all: true }, { service }), failure);
 });
