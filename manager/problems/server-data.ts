@@ -61,8 +61,10 @@ export class ServerInventories {
     const view = this.#view;
     const name = nameOf(service);
     const started = tasks.filter((task) => task.nodeId !== '' && hasStarted(task));
+    // The data of a removed node was moved or given up, unless a record still leads the service there.
+    const taskNodeIds = started.map(({ nodeId }) => nodeId).filter((id) => view.get('node', id));
     const own = new Set([
-      ...started.map(({ nodeId }) => nodeId),
+      ...taskNodeIds,
       ...view
         .byKey('location', 'service', name)
         .flatMap((record) => [record, ...record.left].flatMap(({ nodeId }) => nodeId || [])),

@@ -398,3 +398,10 @@ test('the reasons have codes, and a node that cannot be asked is one', async (t)
     ],
   });
 });
+
+test('the past tasks of a removed node leave no unknown data', async (t) => {
+  // The node x is not in the cluster.
+  const text = await report([service('web', 'ax', data('/srv/files'))]);
+  t.regex(text, /^Losing a /);
+  t.notRegex(text, /node that was removed/);
+});
