@@ -498,8 +498,10 @@ function registerStorage({ flags, paths, log }: Context): void {
       driverName: (name) => resolve(PLUGINS).volumeDriverName(name),
       onChange(change) {
         events.publish(volumeEvent(change));
-        resolve(HOST_CONTENTS).wake();
+        // Each run of a job can create and remove an anonymous volume.
+        resolve(HOST_CONTENTS).wake({ isUrgent: !change.volume.anonymous });
       },
+      onMark: () => resolve(HOST_CONTENTS).wake({ isUrgent: true }),
     });
   });
   provide(

@@ -48,7 +48,7 @@ type Content = 'data' | 'unknown' | 'empty' | 'disposable' | 'outdated';
 /** Each change of the report is a write to the cluster's store. */
 const MIN_PAUSE_MS = 3_000;
 const IDLE_PAUSE_MS = 60_000;
-/** The pause after a check is at least this multiple of its duration. */
+/** The pause after a check is this multiple of its duration, unless an urgent request shortens it. */
 const PAUSE_FACTOR = 50;
 const MAX_REPORTED = 512;
 const MAX_SEARCHED_CONTAINERS = 50;
@@ -63,6 +63,7 @@ export class HostContents {
   /** The directories in which files were found. While others are polled, these are not searched again. */
   readonly #filled = new Set<string>();
   #requested = new AbortController();
+  #urgent = new AbortController();
 
   constructor(deps: Deps) {
     this.#deps = deps;
@@ -90,9 +91,10 @@ export class HostContents {
     }
   }
 
-  /** Requests a check, because a volume was created or removed. */
-  wake(): void {
+  /** Requests a check, because a volume or its users have changed. An urgent one waits only for the minimum pause. */
+  wake({ isUrgent = false } = {}): void {
     this.#filled.clear();
+    if (isUrgent) this.#urgent.abort();
     this.#requested.abort();
   }
 
@@ -124,9 +126,10 @@ export class HostContents {
     const { clock } = this.#deps;
     let reported: NodeContents | undefined;
     let fullCheckMs = clock.monotonicMs();
-    signal.addEventListener('abort', () => this.wake(), { once: true });
+    signal.addEventListener('abort', () => this.wake({ isUrgent: true }), { once: true });
     while (!signal.aborted) {
       this.#requested = new AbortController();
+      this.#urgent = new AbortController();
       const startMs = clock.monotonicMs();
       if (startMs >= fullCheckMs + IDLE_PAUSE_MS) {
         this.#filled.clear();
@@ -136,8 +139,10 @@ export class HostContents {
       if (signal.aborted) return;
       if (!sameValue(found, reported)) report(found);
       reported = found;
-      const pauseMs = Math.max(MIN_PAUSE_MS, (clock.monotonicMs() - startMs) * PAUSE_FACTOR);
-      await sleepOrAbort(clock, Math.min(IDLE_PAUSE_MS, pauseMs), signal);
+      const pauseMs = Math.min(IDLE_PAUSE_MS, (clock.monotonicMs() - startMs) * PAUSE_FACTOR);
+      await sleepOrAbort(clock, MIN_PAUSE_MS, signal);
+      if (pauseMs > MIN_PAUSE_MS)
+        await sleepOrAbort(clock, pauseMs - MIN_PAUSE_MS, this.#urgent.signal);
       if (found.problem === '' && !found.storage.some(({ isOpen }) => isOpen))
         await sleepOrAbort(clock, IDLE_PAUSE_MS, this.#requested.signal);
     }

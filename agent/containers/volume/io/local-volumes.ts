@@ -64,6 +64,8 @@ export type LocalVolumesDeps = Readonly<{
   driverName?: (name: string) => string;
   /** Called after a volume has been created or removed. */
   onChange?: (change: VolumeChange) => void;
+  /** Called after the marks of a volume have changed. */
+  onMark?: () => void;
 }>;
 
 /**
@@ -78,6 +80,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   readonly #mounter: Mounter;
   readonly #plugins: VolumePlugins | undefined;
   readonly #onChange: LocalVolumesDeps['onChange'];
+  readonly #onMark: LocalVolumesDeps['onMark'];
   readonly #driverName: (name: string) => string;
   #warnings: readonly string[] = [];
   /** Creations in progress. Several tasks can request the same new volume at once, and it must be created only once. */
@@ -90,6 +93,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     const { mounter, clock, random, plugins, onChange, driverName = (name) => name } = deps;
     this.#driverName = driverName;
     this.#onChange = onChange;
+    this.#onMark = deps.onMark;
     this.#directory = directory;
     this.#mounter = mounter;
     this.#plugins = plugins;
@@ -144,6 +148,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   async mark(volume: Volume, marks: CopyMarks): Promise<Volume> {
     const marked = { ...volume, ...marks };
     await writeMetadata(join(this.#directory, volume.name), marked);
+    this.#onMark?.();
     return marked;
   }
 

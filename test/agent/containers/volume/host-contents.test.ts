@@ -1,5 +1,6 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import type {
   ContainerConfig,
@@ -11,6 +12,7 @@ import { SERVICE_NAME_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import type { ContentsQuery } from '../../../../shared/volumes/contents-request.ts';
 import { containerConfig } from '../../../support/container-config.ts';
+import { ManualClock } from '../../../support/manual-clock.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
 import { volumeNode } from '../../../support/volume-nodes.ts';
 
@@ -130,4 +132,42 @@ test('a damaged list of host paths makes the report incomplete', async (t) => {
   const { file, read } = await hostOf(t);
   await writeFile(file, '{');
   t.regex((await read()).problem, /is damaged/);
+});
+
+test('an urgent request ends the long pause after a slow check', async (t) => {
+  const { directory, unwritten } = await volumeNode(t);
+  const clock = new ManualClock();
+  const stop = new AbortController();
+  let [checks, slowMs] = [0, 0];
+  const reported = Promise.withResolvers<void>();
+  const contents = new HostContents({
+    file: join(directory, '.used.json'),
+    volumes: { listRecorded: async () => [] },
+    unwritten,
+    runtime: {
+      async list() {
+        checks += 1;
+        slowMs += 2_000;
+        return [];
+      },
+      events: () => Readable.from([]),
+    },
+    writtenFiles: () => Promise.reject(new Error('no container runs')),
+    clock: {
+      now: () => clock.now(),
+      monotonicMs: () => clock.monotonicMs() + slowMs,
+      after: clock.after.bind(clock),
+    },
+    log: silentLog,
+  });
+  const following = contents.follow(() => reported.resolve(), stop.signal);
+  await reported.promise;
+  contents.wake();
+  await clock.advance(10_000);
+  t.is(checks, 1);
+  contents.wake({ isUrgent: true });
+  await clock.advance(1);
+  t.is(checks, 2);
+  stop.abort();
+  await following;
 });
