@@ -7,7 +7,6 @@ import {
   checkResponse,
   locationOf,
   type NodeGet,
-  type NodeResponse,
 } from '../../../../shared/volumes/node-report.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { VolumeCopier } from '../copier.ts';
@@ -33,6 +32,20 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
     await checkResponse(response);
     return response;
   };
+  /** Returns the messages of a streamed response. Node.js reports a lost connection only as "aborted". */
+  const stream = async function* (...request: Parameters<typeof call>): AsyncGenerator<string> {
+    const { chunks } = await call(...request);
+    try {
+      for await (const message of unframedArchive(chunks as AsyncIterable<Uint8Array>))
+        yield Buffer.from(message).toString();
+    } catch (error) {
+      if (!(error instanceof Error && 'code' in error && error.code === 'ECONNRESET')) throw error;
+      throw new ShoalError(
+        'unavailable',
+        `the connection to ${locate(request[0]).nodeName} was lost`,
+      );
+    }
+  };
   return {
     async inspect(nodeId, volume, signal) {
       const body = await bodyOf(await call(nodeId, COPY_PATHS.facts, { volume }, signal));
@@ -45,7 +58,7 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
       try {
         // The source honors the token only while this response is open.
         const wanted = { volume, to: toNodeId, final: String(isFinal) };
-        const grant = messagesOf(await call(fromNodeId, COPY_PATHS.grant, wanted, open));
+        const grant = stream(fromNodeId, COPY_PATHS.grant, wanted, open);
         const token = String((await grant.next()).value ?? '');
         const revoked = async () => {
           while (!(await grant.next()).done);
@@ -54,8 +67,8 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
         const received = async () => {
           const { nodeName, address } = locate(fromNodeId);
           const query = { volume, copyId, token, from: fromNodeId, fromName: nodeName, address };
-          const response = await call(toNodeId, COPY_PATHS.receive, query, open);
-          for await (const bytes of messagesOf(response)) onProgress(Number(bytes));
+          for await (const bytes of stream(toNodeId, COPY_PATHS.receive, query, open))
+            onProgress(Number(bytes));
         };
         await Promise.race([received(), revoked()]);
       } finally {
@@ -65,7 +78,7 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
 
     async fetchImage(nodeId, taskId, signal) {
       // The messages only keep the connection alive. The stream throws if the fetch fails.
-      const messages = messagesOf(await call(nodeId, COPY_PATHS.image, { task: taskId }, signal));
+      const messages = stream(nodeId, COPY_PATHS.image, { task: taskId }, signal);
       while (!(await messages.next()).done);
     },
 
@@ -90,9 +103,4 @@ export function openVolumeCopier({ store, getFromNode }: VolumeCopierDeps): Volu
       await bodyOf(await call(nodeId, COPY_PATHS.discard, { volume, copyId }, signal));
     },
   };
-}
-
-async function* messagesOf({ chunks }: NodeResponse): AsyncGenerator<string> {
-  for await (const message of unframedArchive(chunks as AsyncIterable<Uint8Array>))
-    yield Buffer.from(message).toString();
 }
