@@ -1,10 +1,10 @@
 // Asks the gate for writing whether the replicas of a service can start to write the same data.
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_COPIES_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { databaseOf } from '../../shared/model/service/database-of.ts';
 import { runsSeveralTasks } from '../../shared/model/service/several-tasks.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
-import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
 import type { ReadView } from '../store/types.ts';
 import { sharingOfWrite } from './slot-writers.ts';
 import { type Permission, permissionFor } from './write-gate.ts';
@@ -31,7 +31,7 @@ export function replicaOverlaps(view: ReadView, { before, after, cause }: SpecCh
     const permission = permissionFor('replicas', {
       isMarkedShared,
       isKeptApart: isClusterMount(write.mount) ? isSingleWriterVolume : hasOwnNodes(after),
-      sharesOneCopy: sharesOneCopy(after.labels),
+      hasChosenCopies: PLACE_COPIES_LABEL in after.labels,
       isAlreadyShared: uncovered([write.data], shared).length === 0,
       isDeployment: cause === 'deployment',
       isNewData: !writesOf(before).some(({ data }) => data === write.data),

@@ -21,8 +21,8 @@ type Situations = Readonly<{
     isMarkedShared: boolean;
     /** Whether each replica has its own node and copy, or the volume's access mode admits only one writer. */
     isKeptApart: boolean;
-    /** Whether the service has asked for its replicas to share one copy. */
-    sharesOneCopy: boolean;
+    /** Whether the service has asked for one copy, or for one on each node. Either choice expects several writers. */
+    hasChosenCopies: boolean;
     isAlreadyShared: boolean;
     isDeployment: boolean;
     /** Whether the service has not written the data before. */
@@ -112,7 +112,7 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
   replicas: [
     { name: 'marked-shared', applies: (it) => it.isMarkedShared },
     { name: 'kept-apart', applies: (it) => it.isKeptApart },
-    { name: 'one-copy', applies: (it) => it.sharesOneCopy && !it.isDatabase },
+    { name: 'copies-chosen', applies: (it) => it.hasChosenCopies && !it.isDatabase },
     { name: 'already-shared', applies: (it) => it.isAlreadyShared },
     // The plan of a deployment shows the second writer before anything changes.
     { name: 'deployed', applies: (it) => it.isDeployment },

@@ -124,6 +124,8 @@ test('a request cannot let the autoscaler add a second server on the data of a d
   t.deepEqual(permissions(data, 'app:1'), ['requested']);
   t.deepEqual(permissions(data, 'postgres:17', { autoscale: undefined }), ['requested']);
   t.deepEqual(permissions(data, 'postgres:17', { labels: SHARED }), ['marked-shared']);
+  const perNode = { labels: { 'shoal.place-copies': 'per-node' } };
+  t.deepEqual(permissions(data, 'nginx:1', perNode), ['copies-chosen']);
   t.deepEqual(permissions(data, 'postgres:17', {}, replicas(2)), ['already-shared']);
   const apart = { task: { placement: { maxReplicasPerNode: 1 } } };
   t.deepEqual(permissions(data, 'postgres:17', apart), ['kept-apart']);
