@@ -84,7 +84,12 @@ export function restoreLines(
   return [
     ...restores.map((one) => {
       const origin = one.Volume === one.backup.volume ? '' : `, from volume ${one.backup.volume}`;
-      return `Volume ${one.Volume}${one.Node ? ` on ${one.Node}` : ''} gets ${contentText(one)}${origin}`;
+      const hasSeveralCopies = restores.some(
+        (other) => other !== one && other.Volume === one.Volume,
+      );
+      const source =
+        hasSeveralCopies && one.backup.node ? `, as backed up on ${one.backup.node}` : '';
+      return `Volume ${one.Volume}${one.Node ? ` on ${one.Node}` : ''} gets ${contentText(one)}${origin}${source}`;
     }),
     ...(replaces
       ? [

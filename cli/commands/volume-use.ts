@@ -6,7 +6,7 @@ import { command } from '../command-line/command.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { queryVolume } from '../volume/io/move-volume.ts';
-import { outdatedWarning } from '../volume/move-progress.ts';
+import { outdatedWarning, unchosenWarnings } from '../volume/move-progress.ts';
 import { findNode } from '../volume/volume-move.ts';
 
 export const use = command({
@@ -68,5 +68,6 @@ export const use = command({
         : `volume ${Volume} starts empty`;
       printLine(old ? `${now}; the previous copy remains on ${old}` : now);
     }
+    if (node) unchosenWarnings(before, changed).forEach(warn);
   },
 });

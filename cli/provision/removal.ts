@@ -132,7 +132,7 @@ export function stayingVolumes(
     );
     if ((Copy === 'not current' || Copy === 'left behind') && !isMounted)
       return [
-        `volume ${Name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${name}" and "shoal volume use ${Name} ${name}"`,
+        `volume ${Name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${name}" and "shoal volume use ${Name} ${name}". To delete it, run "shoal volume rm --node ${name} ${Name}"`,
       ];
     if (record === undefined) return [unmovedVolumeLine(Name, containers)];
     if (record.Services.length === 0) return [`volume ${Name} is not used by any service`];

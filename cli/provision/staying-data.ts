@@ -41,6 +41,7 @@ function warningOf(item: InventoryItem): string | undefined {
 function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: RemovalFacts) {
   const { kind, name, role, container, nodeId, elsewhere } = item;
   const subject = itemText(item);
+  const removal = `"shoal volume rm --node ${hostname} ${name}"`;
   if (kind === 'replicated')
     return isReplaceable(name)
       ? undefined
@@ -48,20 +49,20 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
   if (kind === 'path')
     return `${subject} ${item.content === 'data' ? 'has' : 'can have'} files. Copy them off the server, and delete them there`;
   if (role === 'left')
-    return `volume ${name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${hostname}" and "shoal volume use ${name} ${hostname}"`;
+    return `volume ${name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${hostname}" and "shoal volume use ${name} ${hostname}". To delete it, run ${removal}`;
   if (role === 'unused') {
     const backup =
       elsewhere.backupAtMs > 0
         ? `, and has changed since its backup of ${timeText(elsewhere.backupAtMs)}. To keep it, run "shoal backup now" with a schedule that selects it`
         : '';
-    return `${subject} is not used by any service${backup}. To delete it, run "shoal volume rm --node ${hostname} ${name}"`;
+    return `${subject} is not used by any service${backup}. To delete it, run ${removal}`;
   }
   if (kind === 'anonymous' && container === '') return `${subject} is deleted with its task`;
   const record = locations.find(({ Volume, NodeID }) => Volume === name && NodeID === nodeId);
   if (record === undefined || role !== 'current') return `${subject} does not move with a task`;
   const other = locations.find((one) => one.Volume === name && one.PerNode && one !== record);
   if (record.PerNode && other !== undefined)
-    return `${subject} does not move, because the replicas have a separate copy on ${other.NodeName}. To keep its files, run "shoal volume move ${name} --from ${hostname} --to NODE" with a node that has no copy. To delete them, run "shoal node drain ${hostname} --wait", "shoal volume use ${name} ${other.NodeName}" and "shoal volume rm --node ${hostname} ${name}"`;
+    return `${subject} does not move, because the replicas have a separate copy on ${other.NodeName}. To keep its files, run "shoal volume move ${name} --from ${hostname} --to NODE" with a node that has no copy, or run "shoal backup create volume ${name} ${name}.tar.gz" on ${hostname} before you delete them. To delete them, run "shoal node drain ${hostname} --wait", "shoal volume use ${name} ${other.NodeName}" and ${removal}`;
   return ['follow', 'prefer'].includes(record.Policy)
     ? undefined
     : `${subject} has the policy "${record.Policy}"`;

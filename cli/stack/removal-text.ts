@@ -16,11 +16,11 @@ export function deletionLines(stack: string, data: StackDataJson): string[] {
       ...unaskedLines(data),
     ];
   return [
-    `These volumes of stack ${stack} are deleted with all their data. Their backups are kept.`,
+    `These volumes of stack ${stack} will be deleted with all their data. Their backups are kept.`,
     ...own.flatMap(copyLines),
     ...data.SilentNodes.map(
       (node) =>
-        `Node ${node} does not respond. Its copies of these volumes are deleted when it returns.`,
+        `Node ${node} does not respond. Its copies of these volumes will be deleted when it returns.`,
     ),
     ...sparedLines(data),
   ];

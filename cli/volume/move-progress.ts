@@ -26,3 +26,26 @@ export function stayingLine(location: VolumeLocationJson, keepsVolumes: boolean)
 export function outdatedWarning(volume: string, node: string, movedTo: string): string {
   return `volume ${volume} on ${node} is outdated: it lacks the changes since its data moved to ${movedTo}`;
 }
+
+/** Returns a warning for each volume that a service now combines with the copies that `shoal volume use` has chosen on a node. */
+export function unchosenWarnings(
+  before: readonly VolumeLocationJson[],
+  chosen: readonly VolumeLocationJson[],
+): string[] {
+  const switched = chosen.filter(
+    ({ ID, NodeID, PerNode }) =>
+      !PerNode && before.some((one) => one.ID === ID && one.NodeID !== NodeID),
+  );
+  return before.flatMap(({ ID, Volume, NodeID, NodeName, Services, PerNode }) => {
+    if (PerNode || NodeID === '' || chosen.some((one) => one.ID === ID)) return [];
+    const partner = switched.find(
+      (one) =>
+        one.NodeID !== NodeID &&
+        before.some((old) => old.ID === one.ID && old.NodeID === NodeID) &&
+        one.Services.some((name) => Services.includes(name)),
+    );
+    return partner
+      ? `volume ${Volume} keeps its data from ${NodeName}, which can be older or newer than that of ${partner.Volume}`
+      : [];
+  });
+}

@@ -333,7 +333,7 @@ function checkData(name: string, staying: readonly string[], force: boolean): vo
   if (staying.length === 0) return;
   if (!force) {
     throw new Error(
-      `cannot remove ${name}, because the cluster would lose data:${indented(staying)}\nMove, back up or remove this data, or run ${forceCommand(name)} to continue without it`,
+      `cannot remove ${name}, because the cluster would lose data:${indented(staying)}\nMove or remove this data, or run ${forceCommand(name)} to continue without it`,
     );
   }
   warn(`this data does not move off ${name}:${indented(staying)}`);

@@ -106,3 +106,9 @@ test('a restore warns if only some members of an availability group get old data
   );
   t.deepEqual(groupWarnings([restore('other')], facts), []);
 });
+
+test('the plan distinguishes the copies of one volume', (t) => {
+  const one = restore('files');
+  const copies = ['h1', 'h2'].map((node) => ({ ...one, backup: { ...one.backup, node } }));
+  t.regex(restoreLines(copies, [], true).join('\n'), /backed up on h1\n.*backed up on h2\n/);
+});

@@ -284,7 +284,7 @@ test('the old node stays if it returns during the restore, also when the command
     if (change === 'restore') cluster.old.Status.State = 'ready';
   };
   const message =
-    /data has data there .* can be newer.*"shoal volume use data h2"\n.*"shoal node rm --force h2"/;
+    /data has data there .* can be newer.*"shoal volume use data h2".*"shoal volume rm --node h2 data"\n.*"shoal node rm --force h2"/;
   await t.throwsAsync(replace(cluster), { message });
   await t.throwsAsync(replace(cluster), { message });
   t.deepEqual(cluster.changes, ['add', 'drain h2', 'restore']);

@@ -33,7 +33,7 @@ const ROWS: readonly (readonly [string, Partial<InventoryItemJson>, policy: stri
   ['a volume that moves', {}, 'follow', /^$/, /^$/],
   ['a volume that must stay', {}, 'require', /^refused: volume rows of db has the policy "require"$/, /^$/],
   ['a volume without a record', { Role: 'own' }, '', /^refused: .* does not move/, /^volume rows of db stays on h2$/],
-  ['a copy that was left behind', { Role: 'left' }, '', /^refused: .*"shoal volume use rows h2"$/, /stays on h2/],
+  ['a copy that was left behind', { Role: 'left' }, '', /^refused: .*"shoal volume use rows h2".*"shoal volume rm --node h2 rows"$/, /stays on h2/],
   ['an unused volume', UNUSED, '', /^refused: .*"shoal volume rm --node h2 rows"$/, /stays on h2/],
   ['an unused volume with an older backup', { ...UNUSED, BackupAtMs: 1 }, '', /^refused: .*"shoal backup now"/, /stays/],
   ['an unused volume with a current backup', { ...UNUSED, BackupAtMs: 1, BackupIsCurrent: true }, '', /^warned: .*only in its backup/, /stays/],
@@ -66,7 +66,7 @@ test("a removal is refused for one of the replicas' copies, but not for their on
   t.is(refusalsWith(own), '');
   t.regex(
     refusalsWith(own, { ...own, NodeID: 'm', NodeName: 'h3' }),
-    /"shoal volume move rows --from h2 --to NODE".*"shoal volume use rows h3"/,
+    /"shoal volume move rows --from h2 --to NODE".*"shoal backup create volume rows rows.tar.gz" on h2.*"shoal volume use rows h3"/,
   );
 });
 
