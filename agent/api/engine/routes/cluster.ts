@@ -86,73 +86,73 @@ export const scheduleJson = struct<
   ],
 });
 
-export const statusJson = struct<Omit<BackupStatus, 'attempt' | 'lastOfVolumes' | 'targetSinceMs'>>(
-  {
-    doneUntilMs: ['DoneUntilMs', int64],
-    requests: ['Requests', uint32],
-    madeAtMs: ['MadeAtMs', int64],
-    name: ['Name', text],
-    bytes: ['Bytes', int64],
-    shrunk: ['Shrunk', texts],
-    verification: [
-      'Verification',
-      maybe(
-        struct<BackupVerification>({
-          doneUntilMs: ['DoneUntilMs', int64],
-          checkedAtMs: ['CheckedAtMs', int64],
-          passed: ['Passed', uint32],
-          damaged: ['Damaged', texts],
-          failed: ['Failed', uint32],
-          errors: ['Errors', texts],
-        }),
-      ),
-    ],
-    images: [
-      'Images',
-      maybe(
-        struct<ImageBackupStatus>({
-          stored: ['Stored', uint32],
-          failed: ['Failed', uint32],
-          errors: ['Errors', texts],
-        }),
-      ),
-    ],
-    run: [
-      'Run',
-      maybe(
-        struct<BackupRun>({
-          awaitedNode: ['AwaitedNode', text],
-          pausedTaskIds: ['PausedTaskIDs', sparse(texts)],
-          obstacle: ['Obstacle', maybe(text)],
-        }),
-      ),
-    ],
-    unremoved: ['Unremoved', maybe(uint32)],
-    prune: [
-      'Prune',
-      maybe(
-        struct<BackupPrune>({
-          requests: ['Requests', uint32],
-          removed: ['Removed', uint32],
-          error: ['Error', text],
-        }),
-      ),
-    ],
-    failedAtMs: ['FailedAtMs', int64],
-    error: ['Error', text],
-    volumes: [
-      'Volumes',
-      maybe(
-        struct<VolumeBackupStatus>({
-          stored: ['Stored', uint32],
-          failed: ['Failed', uint32],
-          errors: ['Errors', texts],
-          warnings: ['Warnings', texts],
-        }),
-      ),
-    ],
-  },
-);
+export const statusJson = struct<
+  Omit<BackupStatus, 'attempt' | 'holderNodeId' | 'lastOfVolumes' | 'targetSinceMs'>
+>({
+  doneUntilMs: ['DoneUntilMs', int64],
+  requests: ['Requests', uint32],
+  madeAtMs: ['MadeAtMs', int64],
+  name: ['Name', text],
+  bytes: ['Bytes', int64],
+  shrunk: ['Shrunk', texts],
+  verification: [
+    'Verification',
+    maybe(
+      struct<BackupVerification>({
+        doneUntilMs: ['DoneUntilMs', int64],
+        checkedAtMs: ['CheckedAtMs', int64],
+        passed: ['Passed', uint32],
+        damaged: ['Damaged', texts],
+        failed: ['Failed', uint32],
+        errors: ['Errors', texts],
+      }),
+    ),
+  ],
+  images: [
+    'Images',
+    maybe(
+      struct<ImageBackupStatus>({
+        stored: ['Stored', uint32],
+        failed: ['Failed', uint32],
+        errors: ['Errors', texts],
+      }),
+    ),
+  ],
+  run: [
+    'Run',
+    maybe(
+      struct<BackupRun>({
+        awaitedNode: ['AwaitedNode', text],
+        pausedTaskIds: ['PausedTaskIDs', sparse(texts)],
+        obstacle: ['Obstacle', maybe(text)],
+      }),
+    ),
+  ],
+  unremoved: ['Unremoved', maybe(uint32)],
+  prune: [
+    'Prune',
+    maybe(
+      struct<BackupPrune>({
+        requests: ['Requests', uint32],
+        removed: ['Removed', uint32],
+        error: ['Error', text],
+      }),
+    ),
+  ],
+  failedAtMs: ['FailedAtMs', int64],
+  error: ['Error', text],
+  volumes: [
+    'Volumes',
+    maybe(
+      struct<VolumeBackupStatus>({
+        stored: ['Stored', uint32],
+        failed: ['Failed', uint32],
+        errors: ['Errors', texts],
+        warnings: ['Warnings', texts],
+      }),
+    ),
+  ],
+});
 
 /**
  * Cluster-wide routes that Docker does not have, for node load, backup and restore, the image policy, the host pool and
