@@ -15,15 +15,16 @@ import { isPublicAddressLabel } from '../../../../shared/model/node/public-addre
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
+import { isLastCopy, itemText } from '../../../../shared/volumes/inventory.ts';
 import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { checkFeature, unsupportedFeatureInUse } from '../../../model/version-gates.ts';
 import { hostnameOf, isReplicated } from '../../../model/volumes/claims.ts';
-import { replicaUsers } from '../../../model/volumes/locations/replica-copies.ts';
 import { nameOf, setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
 import type { ConsensusStatus } from '../../../raft/client/consensus.ts';
 import { Blockers } from '../../../safety/blockers.ts';
 import { lossReason } from '../../../safety/home.ts';
+import { nodeInventory } from '../../../safety/inventory.ts';
 import { removeAction, taskStatusAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { splitActions } from '../../../store/writer.ts';
@@ -124,16 +125,19 @@ export async function removeNode(
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
 }
 
-/** Throws if a service waits for a local volume on the node, or if a replica's copy would be deleted with its host. A removed node cannot return with its data. */
+/**
+ * Throws if a service waits for a local volume on the node, because a removed node cannot return with its data. Also throws if
+ * node autoscaling would delete the last copy of any data with the node's host.
+ */
 function checkNoData(view: ReadView, { id, spec }: Node): void {
   const isDeleted = spec?.labels[POOL_HOST_LABEL] !== undefined;
+  const last = isDeleted ? nodeInventory(view, id).items.find(isLastCopy) : undefined;
+  if (last !== undefined) {
+    throw precondition(
+      `node ${id} ${last.content === 'data' ? 'has' : 'can have'} the only copy of ${itemText(last)}, and node autoscaling would delete its host: start the node and run "shoal node rm", or remove it with --force`,
+    );
+  }
   for (const location of view.byKey('location', 'node', id)) {
-    const [user] = isDeleted && location.nodeId === id ? replicaUsers(view, location) : [];
-    if (user !== undefined) {
-      throw precondition(
-        `node ${id} has a copy of volume ${location.volume}, which service ${nameOf(user)} uses, and node autoscaling would delete its host: start the node and run "shoal node rm", or remove it with --force`,
-      );
-    }
     const set = setOfLocation(view, location);
     const [member] = set.members;
     if (location.nodeId !== id || member === undefined || lossReason(view, set) === undefined)
