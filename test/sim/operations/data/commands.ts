@@ -85,7 +85,7 @@ export const COMMANDS = {
   'stack cancel': (it) => it.callReleases((api) => api.cancel({ stack: STACK })),
   async 'docker stack deploy'(it) {
     for (const spec of specsOf(it.world.random.pick(it.deployed), STACK, true))
-      await (it.service(spec.name) ? it.change(spec.name, () => spec) : it.create('service', spec));
+      await (it.service(spec.name) ? it.change(spec.name, () => spec) : it.add(spec));
   },
   'service rollback': (it) => it.change(anyService(it), unchanged, { rollback: true }),
   restart: (it) => it.change(anyService(it), restarted),

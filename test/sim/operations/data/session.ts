@@ -1,6 +1,10 @@
 // A user with a project, who tells the oracle what the commands print.
 import type { ChangeBatch } from '../../../../manager/store/types.ts';
-import type { Release } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Release,
+  type ServiceSpec,
+  StoreObject,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { Client, type DeployOptions, STACK } from '../client.ts';
 import type { World } from '../world/world.ts';
@@ -98,9 +102,13 @@ export class Session extends Client {
 
   /** Changes a service as Docker's client does, and reads its warnings. */
   async change(...request: Parameters<Client['update']>): Promise<void> {
-    const { kind } = await this.update(...request);
-    const warnings = (kind?.$case === 'service' && kind.value.warnings?.texts) || [];
-    if (warnings.some((text) => /writ/.test(text))) this.writes.warnOfWriters(request[0]);
+    this.#readWarnings(await this.update(...request));
+  }
+
+  /** Creates a service as Docker's client does, and reads its warnings. */
+  async add(spec: ServiceSpec): Promise<void> {
+    const object = StoreObject.fromPartial({ kind: { $case: 'service', value: { spec } } });
+    this.#readWarnings(await this.call((control) => control.create({ object })));
   }
 
   /** Runs `shoal volume use`, which names the copy that it chooses. */
@@ -121,6 +129,14 @@ export class Session extends Client {
     await send().finally(() => {
       this.#request = undefined;
     });
+  }
+
+  #readWarnings({ kind }: StoreObject): void {
+    const { spec, warnings } = kind?.$case === 'service' ? kind.value : {};
+    for (const text of warnings?.texts ?? []) {
+      if (/writ/.test(text)) this.writes.warnOfWriters(spec?.name ?? '');
+      if (text.includes('another stack writes to')) this.writes.warnOfStacks(sourceOf(spec?.task));
+    }
   }
 
   /** Follows the lines that `shoal stack history`, `volume empty` and `backup restore` print. */
@@ -146,7 +162,8 @@ export class Session extends Client {
           );
         if (from === to) continue;
         if (!isAnnounced) this.writes.rename(release.stack, from, to);
-        else if (!this.writes.isCurrent(release.stack, to)) this.writes.giveUp(release.stack, to);
+        else if (this.writes.isCurrent(release.stack, to)) this.writes.separate(release.stack, to);
+        else this.writes.giveUp(release.stack, to);
       }
       if (table !== 'cluster') continue;
       const wasDone = (id: string) =>

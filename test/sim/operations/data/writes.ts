@@ -22,6 +22,8 @@ export class Writes {
   readonly #dataOfTask = new Map<string, Data>();
   /** The services for which a command has warned about several writers. */
   readonly #warned = new Set<string>();
+  /** The sources that two stacks write to, although a command has warned that this corrupts them. */
+  readonly #corrupted = new Set<string>();
   #count = 0;
 
   constructor(world: World) {
@@ -33,7 +35,7 @@ export class Writes {
     const content = this.#contentOf(host, task);
     if (content === undefined || task.spec?.container?.args.length) return;
     const [stack = '', source] = [task.serviceLabels[STACK_LABEL], sourceOf(task.spec)];
-    if (this.#hasSeveralWriters(task)) {
+    if (this.#corrupted.has(source) || this.#hasSeveralWriters(task)) {
       const shared = this.#dataOfTask.get(task.id) ?? this.#dataAt(stack, source);
       shared.lastWrite = 0;
       this.#dataOfTask.set(task.id, shared);
@@ -99,6 +101,10 @@ export class Writes {
 
   warnOfWriters(service: string): void {
     this.#warned.add(service);
+  }
+
+  warnOfStacks(source: string): void {
+    this.#corrupted.add(source);
   }
 
   /** Reports whether a node's copy of a source has received its newest write. */
