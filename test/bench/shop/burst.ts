@@ -38,6 +38,7 @@ function overridesOf({ replicas, delayMs }: (typeof CASES)[number]): Overrides {
     web: { 'x-http': { redirect: false } },
     api: {
       command: ['node', '-e', program],
+      deploy: { replicas },
       'x-http': { port: 3000, internal: true },
       'x-autoscale': { min: replicas, max: 20, latency: '200ms' },
     },
@@ -65,7 +66,6 @@ export const burst: Scenario = {
       // A new service has no measured capacity. It gets its virtual IP back, so nginx still reaches it.
       await cluster.ok(manager, 'service rm shop_api');
       await shop.deploy(overridesOf(each));
-      await cluster.ok(manager, `service scale -d shop_api=${each.replicas}`);
       await until(
         'the first count',
         async () => (await cluster.tasks(manager, 'shop_api')).length === each.replicas,
