@@ -76,7 +76,9 @@ export function remediesIn(output: string, insists: boolean): Remedies {
   );
   const firstOf = (pattern: RegExp) => chosen.flatMap((line) => pattern.exec(line)?.[1] ?? []);
   const flagsIn = (line: string) =>
-    (isAboutLoss(line) ? (/( --[a-z-]+)+/.exec(line)?.[0] ?? '') : line).match(/(?<= )--[a-z-]+(=\S+)?/g);
+    (isAboutLoss(line) ? (/( --[a-z-]+)+/.exec(line)?.[0] ?? '') : line).match(
+      /(?<= )--[a-z-]+(=\S+)?/g,
+    );
   const dropped = firstOf(/instead of (--[a-z-]+)/);
   return {
     flags: [...new Set(chosen.flatMap((line) => flagsIn(line) ?? []))].filter(

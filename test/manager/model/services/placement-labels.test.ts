@@ -43,5 +43,6 @@ test('placementOf() parses placement labels and returns undefined without them',
     group: '',
     'group-reserve': { nanoCpus: 0, memoryBytes: 0 },
     volume: 'prefer',
+    copies: 'per-node',
   });
 });
