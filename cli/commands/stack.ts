@@ -351,6 +351,7 @@ const rm = command({
     'shoal stack rm --volumes shop-pr-12',
     'shoal stack rm --environment staging',
   ],
+  waitsWith: 'volumes',
   async run({ engine, flags, rest }) {
     const options = {
       isConfirmed: flags.yes === true,

@@ -61,7 +61,11 @@ export async function removeWithData(
     `stack ${stack}${hasData ? ' and its data' : ''}`,
     isConfirmed || !hasData,
   );
-  await engine.remove(`${pathOf(stack)}?fingerprint=${data.Fingerprint}`);
+  await engine.remove(`${pathOf(stack)}?fingerprint=${data.Fingerprint}`).catch(async (error) => {
+    // If the response to an earlier attempt was lost, the repeated request no longer matches the list.
+    const left = await readData(engine, stack, 'names');
+    if (left.Services.length > 0 || ownVolumes(left).length > 0) throw error;
+  });
   for (const name of data.Services) printLine(`Removing service ${name}`);
   for (const { Name } of ownVolumes(data)) printLine(`Removing volume ${Name}`);
   await removeObjects(engine, stack);

@@ -548,6 +548,12 @@ export const SCENARIOS: readonly Scenario[] = [
       storedVolume(host, 'data').replication?.forced === '',
   },
   {
+    line: 'stack rm --volumes --yes shop',
+    prepare: (setting) => deploy(setting, 'web:1'),
+    once: /^DELETE \/stacks\/shop\/volumes$/,
+    isDone: ({ store }) => store.count('service') + store.count('config') === 0,
+  },
+  {
     line: 'volume rm data',
     prepare: createVolume,
     drive: (host) => host.writer.write([removeAction('volume', storedVolume(host, 'data').id)]),
