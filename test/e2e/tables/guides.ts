@@ -283,6 +283,9 @@ export const NOT_RUN: Readonly<Record<string, readonly string[]>> = {
     'lost-server',
   ],
   "The page needs the reader's workers, which job-libraries.real.test.ts provides": ['job-queues'],
+  "The page needs the reader's API, and http-routes.test.ts deploys such a file": [
+    'internal-routes',
+  ],
   'The page shows a refusal, which test/cli/stack/plan/plan.test.ts provokes': ['plan'],
   'The page needs a second cluster, and test/cli/project runs its commands': ['environments'],
   'The page drains nodes that the lanes use': ['availability-groups', 'local-volumes', 'nodes'],
