@@ -19,8 +19,10 @@ const use = (node: VolumeNode, copyId: string, start: CopyStart = KEEP) =>
   node.copies.use({ name: 'data', copyId, start }, {});
 
 async function create({ volumes }: VolumeNode, marks: CopyMarks, content = 'old'): Promise<void> {
-  const { mountpoint } = await volumes.mark(await volumes.ensure('data'), marks);
-  if (content !== '') fs.writeFileSync(join(mountpoint, content), '');
+  const volume = await volumes.ensure('data');
+  if (content !== '') fs.writeFileSync(join(volume.mountpoint, content), '');
+  // A file that is newer than the marks counts as written after the move.
+  await volumes.mark(volume, marks);
 }
 
 function stage({ copies }: VolumeNode, copyId: string, isFinal = true): Promise<void> {
