@@ -438,7 +438,8 @@ export function writeMetadata(home: string, stored: Stored): Promise<void> {
 export async function hasOnlyMovedData({ movedTo, mountpoint }: Volume): Promise<boolean> {
   if (movedTo === undefined) return false;
   const { mtimeMs } = await stat(join(dirname(mountpoint), METADATA_FILE));
-  return !(await hasChangedSince(mountpoint, mtimeMs));
+  // `mtimeMs` is rounded, so a file of the same clock tick could otherwise appear newer.
+  return !(await hasChangedSince(mountpoint, Math.floor(mtimeMs) + 1));
 }
 
 /** Reports whether a volume is a plain directory, which needs no mount. */
