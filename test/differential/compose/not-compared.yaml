@@ -115,7 +115,7 @@ networks:
 
 volumes:
   legacy: {external: {name: old-volume}}
-  uploads: {x-shared: true, x-replicate: {size: 1G, limit: 2G}}
+  uploads: {x-shared: true, x-copies: one, x-replicate: {size: 1G, limit: 2G}}
   cluster:
     driver: csi.example.test
     x-cluster-spec:
