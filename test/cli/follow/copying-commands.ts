@@ -35,7 +35,7 @@ async function createData({ host, engine }: Setting): Promise<void> {
   await writeFile(join(host.folder, 'volumes/data/_data/rows'), ROWS);
 }
 
-/** The volume of a service that can get a second replica has no record, so the client copies it. */
+/** The installed packages of a service that can get a second replica have no record, so the client copies them. */
 async function createDataWithService(setting: Setting): Promise<void> {
   const { engine, shoal } = setting;
   await createData(setting);
@@ -43,7 +43,9 @@ async function createDataWithService(setting: Setting): Promise<void> {
   await engine.post('/services/create', {
     Name: 'db',
     Labels: { 'autoscale.max': '2', 'autoscale.cpu': '500m' },
-    TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } },
+    TaskTemplate: {
+      ContainerSpec: { Image: 'db:1', Mounts: [{ ...Mounts[0], Target: '/app/node_modules' }] },
+    },
     UpdateConfig: { Monitor: 1 },
   });
   await shoal('service scale db=1');

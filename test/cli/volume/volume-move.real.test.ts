@@ -46,6 +46,7 @@ async function setUp(t: ExecutionContext) {
     constraints: string[] = [],
     volume = 'data',
     Labels: Record<string, string> = {},
+    Target = '/data',
   ) =>
     engine.post('/services/create', {
       Name: name,
@@ -53,7 +54,7 @@ async function setUp(t: ExecutionContext) {
       TaskTemplate: {
         ContainerSpec: {
           Image: 'db:1',
-          Mounts: [{ Type: 'volume', Source: volume, Target: '/data' }],
+          Mounts: [{ Type: 'volume', Source: volume, Target }],
         },
         Placement: { Constraints: constraints },
       },
@@ -108,8 +109,9 @@ test('Ctrl-C during the copy leaves the service in place and no data on the targ
   // The node with fewer tasks gets the next one.
   await serve('other', ['node.hostname==h2'], 'logs');
   t.is(await place('other'), 'h2');
-  // The volume of a service that can get a second replica has no record, so the client copies it.
-  await serve('db', [], 'data', { 'autoscale.max': '2', 'autoscale.cpu': '500m' });
+  // The installed packages of a service that can get a second replica have no record, so the client copies them.
+  const autoscaled = { 'autoscale.max': '2', 'autoscale.cpu': '500m' };
+  await serve('db', [], 'data', autoscaled, '/app/node_modules');
   t.is(await place('db'), 'h1');
   const stop = new AbortController();
   const progress = () => stop.abort(new Error('stopped'));

@@ -112,6 +112,9 @@ export function drawSpec(
     ...Object.fromEntries(
       Object.entries(rules).flatMap(([rule, text]) => (text ? [[PLACE_PREFIX + rule, text]] : [])),
     ),
+    ...(!mode &&
+      replicas === 3 &&
+      rules.volume === 'follow' && { [`${PLACE_PREFIX}copies`]: 'one' }),
     ...maybe(0.1, { [PARTITION_LABEL]: random.pick(['stop-after 10s', 'replace-after 10s']) }),
     ...(mode === undefined && maybe(0.1, { [AVAILABILITY_GROUP_LABEL]: 'kv' })),
     ...(!mode?.endsWith('Job') &&
