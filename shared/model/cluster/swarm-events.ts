@@ -111,15 +111,18 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
   };
 }
 
-/** Reports whether a node has only reported other images or listening sockets, which its representation in the API does not show. */
+/** The parts of a node's description that change with its workload, and that its representation in the API does not show. */
+const INTERNALS = ['contents', 'images', 'isCpuSaturated', 'listeners', 'peers'] as const;
+
 function changesOnlyInternals({ action, previous }: WatchEvent, node: Node): boolean {
   const before = action === 'update' && previous?.kind?.$case === 'node' && previous.kind.value;
-  const internals = ({ description }: Node) => [description?.images, description?.listeners];
+  const internals = ({ description }: Node) => INTERNALS.map((key) => description?.[key]);
   if (!before || sameValue(internals(before), internals(node))) return false;
+  const cleared = Object.fromEntries(INTERNALS.map((key) => [key, undefined]));
   const rest = ({ spec, status, description }: Node) => [
     spec,
     status,
-    { ...description, images: undefined, listeners: undefined },
+    { ...description, ...cleared },
   ];
   return sameValue(rest(before), rest(node));
 }
