@@ -41,6 +41,7 @@ const services: Guide = {
 
 const troubleshooting: Guide = {
   name: 'troubleshooting',
+  replace: [['rm /files/', 'rm -f /files/']],
   steps: {
     'shoal status': STATUS,
     'shoal doctor': DOCTOR,
@@ -60,7 +61,12 @@ const resources: Guide = {
 
 const stacks: Guide = {
   name: 'stacks',
+  replace: [['rm --volumes shop', 'rm --volumes --yes shop']],
   steps: {
+    'rm --volumes': {
+      before: 'shoal volume create --label com.docker.stack.namespace=shop shop_data',
+      shows: /^Removing volume shop_data$/m,
+    },
     'diff --accept-changes': {
       before: 'echo "events {}" > nginx.conf',
       shows: /^bind \.\/nginx\.conf: shipped from the project, read-only$/m,
