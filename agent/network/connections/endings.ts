@@ -21,16 +21,23 @@ export type Losses = Readonly<{
 
 /** Each listing walks the kernel's whole table. With more filters than this, one listing of all entries is cheaper. */
 const MAX_FILTERS = 16;
+/** Reading this many entries costs less than one more walk. */
+const ENTRIES_PER_WALK = 250;
 
-/** Returns the listings that contain every connection for which `endingOf` has a result. */
-export function filtersFor({ isIngress, gone, avoided }: Losses): ConnectionFilter[] {
+/** Returns the listings that contain every connection for which `endingOf` has a result, in a namespace with `entries`. */
+export function filtersFor(
+  { isIngress, gone, avoided }: Losses,
+  entries: number,
+): ConnectionFilter[] {
+  if (entries === 0) return [];
   const clients = isIngress ? [] : [...gone.values()];
   const servers = [...gone.values(), ...avoided.values()];
   const by = (kind: 'client' | 'server', addresses: readonly IpAddress[]) =>
     addresses.filter(({ family }) => family === 4).map((address) => ({ kind, address }));
   const filters: ConnectionFilter[] = [...by('client', clients), ...by('server', servers)];
   if (servers.some(({ family }) => family === 6)) filters.push({ kind: 'ipv6' });
-  return filters.length > MAX_FILTERS ? [{ kind: 'all' }] : filters;
+  const isSmall = entries <= ENTRIES_PER_WALK * (filters.length - 1);
+  return isSmall || filters.length > MAX_FILTERS ? [{ kind: 'all' }] : filters;
 }
 
 /** Returns how to end a connection in a network's namespace, or undefined if it stays. */

@@ -34,8 +34,12 @@ export type SweeperDeps = Readonly<{
 /** The endpoints of one network that wait for the next sweep, by IPv4 address. */
 type Pending = { gone: Map<string, Endpoint>; avoided: Map<string, Endpoint>; failures: number };
 
-/** Lets the last packets of a task that has exited arrive, and batches the tasks of an update. */
+/** Lets the last packets of a task that has exited arrive. */
 const DELAY_MS = 500;
+/** A task that was stopped on a running host has closed its connections, so the tasks of an update can share one sweep. */
+const STOPPED_DELAY_MS = 5_000;
+/** For this long after a host was silent, any task can have ended with its host, without closing its connections. */
+const AFTER_SILENCE_MS = 600_000;
 /** The pause after a sweep is at least this many times its duration, which limits the cost with a large conntrack table. */
 const PAUSE_SHARE = 4;
 const MAX_FAILURES = 3;
@@ -51,7 +55,9 @@ export class ConnectionSweeper {
   /** The silent hosts whose own connections have been ended. */
   readonly #lostHosts = new Set<string>();
   #hostSweeps: Promise<void> = Promise.resolve();
-  #timer: Timer | undefined;
+  #next: Readonly<{ atMs: number; timer: Timer }> | undefined;
+  /** The last time at which a host was silent. */
+  #silentAtMs = -Infinity;
   #isDue = false;
   #delayMs = DELAY_MS;
 
@@ -76,20 +82,34 @@ export class ConnectionSweeper {
     if (this.#isDue) await this.#sweepAll(view, diff, locals());
     this.#noteSilent(view, silent);
     this.#sweepLostHosts(view, silent, locals);
-    if (this.#pending.size === 0) return;
-    this.#timer ??= this.#deps.clock.after(this.#delayMs, () => {
-      this.#isDue = true;
-      this.#deps.requestRun();
-    });
+    if (this.#pending.size > 0) this.#schedule();
   }
 
   async close(): Promise<void> {
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#next?.timer.cancel();
+    this.#next = undefined;
     this.#isDue = false;
     this.#pending.clear();
     this.#lostHosts.clear();
     await this.#hostSweeps;
+  }
+
+  #schedule(): void {
+    const { clock, requestRun } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    // The endpoint of a task that is stopped is not ready for its last moments.
+    const isSudden = ({ ready, starting, isGivenUp }: Endpoint) => ready || starting || isGivenUp;
+    const isUrgent =
+      nowMs < this.#silentAtMs + AFTER_SILENCE_MS ||
+      this.#pending.values().some(({ gone }) => gone.values().some(isSudden));
+    const delayMs = Math.max(this.#delayMs, isUrgent ? 0 : STOPPED_DELAY_MS);
+    if (this.#next !== undefined && this.#next.atMs <= nowMs + delayMs) return;
+    this.#next?.timer.cancel();
+    const timer = clock.after(delayMs, () => {
+      this.#isDue = true;
+      requestRun();
+    });
+    this.#next = { atMs: nowMs + delayMs, timer };
   }
 
   /** Records the removed endpoints. Returns those that cannot wait, because another task has their address now. */
@@ -112,6 +132,8 @@ export class ConnectionSweeper {
   #noteSilent({ slices }: ViewIndex, silent: SilentHosts): void {
     const before = this.#silent;
     this.#silent = silent;
+    if ([before, silent].some((each) => each && each.plain.size + each.encrypted.size > 0))
+      this.#silentAtMs = this.#deps.clock.monotonicMs();
     if (silent === before) return;
     for (const slice of slices.values()) {
       const isEncrypted = isEncryptedNetwork(slice.network);
@@ -126,7 +148,8 @@ export class ConnectionSweeper {
   async #sweepAll(view: ViewIndex, diff: ViewDiff, locals: readonly AttachedTask[]): Promise<void> {
     const { clock } = this.#deps;
     const startedMs = clock.monotonicMs();
-    this.#timer = undefined;
+    this.#next?.timer.cancel();
+    this.#next = undefined;
     this.#isDue = false;
     const attached = new Set(locals.map(({ task }) => task.taskId));
     for (const [networkId, pending] of [...this.#pending]) {

@@ -51,11 +51,12 @@ export type ConnectionFilter =
   | Readonly<{ kind: 'mark'; mark: number }>
   | Readonly<{ kind: 'client' | 'server'; address: IpAddress }>;
 
-const MESSAGE = { entry: 0x100, get: 0x101, delete: 0x102 };
+const MESSAGE = { entry: 0x100, get: 0x101, delete: 0x102, statistics: 0x105 };
 const ENTRY = { original: 1, reply: 2, details: 4, mark: 8, zone: 18, markMask: 21, filter: 25 };
 const TUPLE = { ip: 1, protocol: 2 };
 const IP = { source: [1, 3], destination: [2, 4] } as const;
 const PROTOCOL = { number: 1, sourcePort: 2, destinationPort: 3 };
+const ENTRY_COUNT = 1;
 const TCP_DETAILS = 1;
 const TCP_STATE = 1;
 /** The values of `enum tcp_conntrack` from SYN_SENT to CLOSE_WAIT. */
@@ -96,6 +97,18 @@ export function parseDump(bytes: Uint8Array): { items: Connection[]; isDone: boo
   const { bodies, isDone } = dumpedMessages(bytes, MESSAGE.entry);
   const items = bodies.flatMap((body) => connectionOf(attributesOf(body.subarray(4))) ?? []);
   return { items, isDone };
+}
+
+/** Returns a netlink request for the number of a namespace's entries. Unlike a listing, it does not walk the kernel's table. */
+export function countRequest(): Uint8Array {
+  return Uint8Array.from(message(MESSAGE.statistics, 0, [0, 0, 0, 0]));
+}
+
+/** Parses the reply to `countRequest`, which is a single message. */
+export function parseCount(bytes: Uint8Array): { items: number[]; isDone: true } {
+  const { bodies } = dumpedMessages(bytes, MESSAGE.statistics);
+  const counts = bodies.flatMap((body) => attributesOf(body.subarray(4)).get(ENTRY_COUNT) ?? []);
+  return { items: counts.map(numberOf), isDone: true };
 }
 
 /** Returns a request that sets bits in the mark of a connection. The kernel replies only if it fails. */

@@ -5,8 +5,10 @@ import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import {
   type Connection,
   type ConnectionFilter,
+  countRequest,
   deleteRequest,
   dumpRequest,
+  parseCount,
   parseDump,
   type Tuple,
 } from '../../kernel/conntrack.ts';
@@ -42,8 +44,16 @@ export class LinuxConnectionTable implements ConnectionTable {
     this.#options = options;
   }
 
-  endTasks(networkId: string, losses: Losses, locals: readonly AttachedTask[]): Promise<number> {
-    return this.#end(networkId, filtersFor(losses), (each) => endingOf(each, losses), locals);
+  async endTasks(
+    networkId: string,
+    losses: Losses,
+    locals: readonly AttachedTask[],
+  ): Promise<number> {
+    if (losses.gone.size + losses.avoided.size === 0) return 0;
+    const counts = dump(this.#pathOf(networkId), 'netfilter', countRequest(), parseCount);
+    const [entries = Infinity] = (await Array.fromAsync(counts)).flat();
+    const filters = filtersFor(losses, entries);
+    return this.#end(networkId, filters, (each) => endingOf(each, losses), locals);
   }
 
   async endHost(
@@ -71,13 +81,17 @@ export class LinuxConnectionTable implements ConnectionTable {
     return count + (await destroySockets(HOST_NETNS, isProxied));
   }
 
+  #pathOf(networkId: string): string {
+    return `${this.#options.netnsDir}/${networkNamespace(networkId)}`;
+  }
+
   async #end(
     networkId: string,
     filters: readonly ConnectionFilter[],
     select: (connection: Connection) => Ending | undefined,
     locals: readonly AttachedTask[],
   ): Promise<number> {
-    const path = `${this.#options.netnsDir}/${networkNamespace(networkId)}`;
+    const path = this.#pathOf(networkId);
     const ended: Ended[] = [];
     for (const filter of filters) {
       for await (const connections of dump(path, 'netfilter', dumpRequest(filter), parseDump)) {

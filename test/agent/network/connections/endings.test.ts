@@ -57,11 +57,19 @@ for (const [what, [client = LIVE, dialed = LIVE, server = LIVE], fields, expecte
   });
 }
 
-test('a sweep lists few addresses with filters, and many without', (t) => {
-  const kinds = (isIngress: boolean, ...gone: IpAddress[]) =>
-    filtersFor({ isIngress, gone: setOf(...gone), avoided: setOf() }).map(({ kind }) => kind);
-  t.deepEqual(kinds(false), []);
-  t.deepEqual(kinds(true, GONE), ['server']);
-  t.deepEqual(kinds(false, GONE, ip(7, 6)), ['client', 'server', 'ipv6']);
-  t.deepEqual(kinds(false, ...Array.from({ length: 50 }, (_, n) => ip(n))), ['all']);
-});
+for (const [what, isIngress, gone, entries, expected] of [
+  ['no address', false, [], 1, []],
+  ['an empty namespace', false, [GONE], 0, []],
+  ['one server', true, [GONE], 1, ['server']],
+  ['a small table', false, [GONE, ip(7, 6)], 100, ['all']],
+  ['a large table', false, [GONE, ip(7, 6)], 10_000, ['client', 'server', 'ipv6']],
+  ['many addresses', false, Array.from({ length: 50 }, (_, n) => ip(n)), 100_000, ['all']],
+] as const) {
+  test(`the listings for ${what}`, (t) => {
+    const filters = filtersFor({ isIngress, gone: setOf(...gone), avoided: setOf() }, entries);
+    t.deepEqual(
+      filters.map(({ kind }) => kind),
+      [...expected],
+    );
+  });
+}

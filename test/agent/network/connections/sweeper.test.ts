@@ -68,6 +68,28 @@ test('removed tasks are swept together after a delay, and a task that is only no
   t.deepEqual(world.sweeps, ['gone 1,2']);
 });
 
+for (const [what, silent, last, withinOneSecond] of [
+  ['waits for the other tasks of an update', [], [B], []],
+  ['is swept with a task that vanishes', [], [], ['gone 1,2']],
+  ['is swept promptly if a host has been silent', ['n3'], [B], ['gone 1']],
+] as const) {
+  test(`a task that was stopped ${what}`, async (t) => {
+    const { world, clock, setTasks } = await sweeping();
+    world.silent = { ...NO_SILENT_HOSTS, plain: new Set(silent) };
+    await setTasks([{ ...A, ready: false }, B]);
+    await clock.advance(3_600_000);
+    world.silent = NO_SILENT_HOSTS;
+    await setTasks([{ ...A, ready: false }, B]);
+    await clock.advance(60_000);
+    await setTasks([B]);
+    await setTasks([...last]);
+    await clock.advance(1_000);
+    t.deepEqual(world.sweeps, [...withinOneSecond]);
+    await clock.advance(5_000);
+    t.deepEqual(world.sweeps, [withinOneSecond[0] ?? 'gone 1']);
+  });
+}
+
 for (const [what, next, expected] of [
   ['returns', A, []],
   ['passes its address to a task on another host', task('c', 1, 'n3'), ['gone 1']],
