@@ -1,4 +1,5 @@
 import { doubledMs } from '../../../shared/async/backoff.ts';
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -452,8 +453,13 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const verifying = this.#unlisted;
     this.#unlisted = false;
     // Prepare the host again for each full check of the kernel state, because its sysctls may have been reloaded.
-    if (verifying) await kernel.prepareHost();
-    if (verifying) this.#isBehindNat = !(await kernel.hasAddress(this.#deps.hostAddress));
+    if (verifying) {
+      const [isOwn] = await finishAll([
+        kernel.hasAddress(this.#deps.hostAddress),
+        kernel.prepareHost(),
+      ]);
+      this.#isBehindNat = !isOwn;
+    }
     const settings = this.#settings(view);
     const existing = verifying ? new Set(await kernel.namespaces()) : undefined;
     const gone = view === undefined ? [] : namespaces.choose(view, this.#tasks.usedNetworks());
@@ -466,13 +472,18 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#attacher.attachPending(settings, verifying);
     const exists = (link: ContainerPlan['interfaces'][number]) =>
       namespaces.peerLink(link) !== undefined;
-    const good = await namespaces.apply(settings, view, {
+    const applied = namespaces.apply(settings, view, {
       links: (networkId) => this.#tasks.localLinks(networkId, exists),
       egressLinks: this.#tasks.egressLinks(exists),
       hostPorts: this.#tasks.hostPorts(this.#view.publishedPorts),
       egressPool,
       unplannedLinks: this.#tasks.unplannedLinks(),
     });
+    // Outside a full check, Shoal's own filters are in place already, so the other firewalls need not wait for them.
+    const [good] = await finishAll([
+      applied,
+      !verifying && this.#filtersChanged && this.#allowInFirewalls(),
+    ]);
     await namespaces.remove(gone);
     const isUsed = this.#tasks.ids().length > 0 || isServing(view);
     if (existing !== undefined || this.#filtersChanged) await this.#allowInFirewalls();

@@ -15,6 +15,10 @@ export async function readForwardChain(family: IptablesFamily): Promise<ForwardC
     const listing = await output(TOOLS[family], [...WAIT_FOR_LOCK, '-S', 'FORWARD']);
     return listing.includes('-P FORWARD DROP') ? 'drop' : 'accept';
   }
+  return readNftablesChain(family);
+}
+
+async function readNftablesChain(family: IptablesFamily): Promise<ForwardChain> {
   const chain = firewallChains(await listChains()).find(
     (each) => each.family === family && each.table === 'filter' && each.name === 'FORWARD',
   );
@@ -43,7 +47,7 @@ export async function setForwardPolicy(
     await output(TOOLS[family], [...WAIT_FOR_LOCK, '-P', 'FORWARD', policy.toUpperCase()]);
     return;
   }
-  const isMissing = (await readForwardChain(family)) === 'missing';
+  const isMissing = (await readNftablesChain(family)) === 'missing';
   const hook = isMissing ? 'type filter hook forward priority 0; ' : '';
   await nft([
     `add table ${family} filter`,

@@ -1,4 +1,5 @@
 import { readdir, readFile, statfs, unlink, writeFile } from 'node:fs/promises';
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -51,6 +52,8 @@ export class LinuxKernel implements Kernel {
   readonly #baselines = new Map<string, Baseline>();
   readonly #scripts: ScriptShell;
   readonly #closing = new AbortController();
+  /** Two concurrent changes of a firewall could insert the same rule twice. */
+  readonly #firewallChanges = new Limiter(1);
   #cleanedUp: Promise<void> | undefined;
 
   constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding; families?: Families }) {
@@ -68,7 +71,7 @@ export class LinuxKernel implements Kernel {
   }
 
   allowInFirewalls(links = OVERLAY_LINKS): Promise<readonly string[]> {
-    return allowInFirewalls(links);
+    return this.#firewallChanges.run(() => allowInFirewalls(links));
   }
 
   async hasAddress(address: string): Promise<boolean> {

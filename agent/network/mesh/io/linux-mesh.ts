@@ -1,5 +1,6 @@
 import { createSocket } from 'node:dgram';
 import { connect, isIPv6 } from 'node:net';
+import { finishAll } from '../../../../shared/async/finish-all.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -88,27 +89,20 @@ class LinuxMeshDevice implements MeshDevice {
     if (!verify && sameValue(settings, this.#settings)) return this.#publicKey;
     const { listener, subnet, clock, log } = this.#options;
     this.#settings = undefined;
-    await runOrThrow('ip', [
-      'route',
-      'replace',
-      ...fallbackRoute(subnet).split(' '),
-      'proto',
-      'kernel',
+    const route = ['route', 'replace', ...fallbackRoute(subnet).split(' '), 'proto', 'kernel'];
+    // A new device carries nothing until it has its addresses and its key, so it need not wait for its filters.
+    await finishAll([
+      runOrThrow('nft', ['-f', '-'], meshTable(settings, listener, subnet)),
+      runOrThrow('ip', route),
+      this.#createDevice(),
     ]);
-    await runOrThrow('nft', ['-f', '-'], meshTable(settings, listener, subnet));
-    if (!hasTool('wg')) throw new ShoalError('failed-precondition', 'install wireguard-tools');
-    if (!this.exists()) {
-      await untilExited(MESH_LINK, clock);
-      await createDevice(MESH_LINK, log);
-    }
-    await this.#setAddresses(settings);
+    const [dump] = await finishAll([readDevice(), this.#setAddresses(settings)]);
     this.#routeMtus = undefined;
     const address = this.#probeAddress(settings.number);
     if (this.#sizeProbes?.address !== address || this.#sizeProbes.isClosed) {
       this.close();
       this.#sizeProbes = new SizeProbeSocket({ address, port: PROBE_PORT, clock, log });
     }
-    const dump = await readDevice();
     this.#publicKey = dump.publicKey ?? (await this.#setNewKey());
     if (dump.port !== MESH_PORT)
       await runOrThrow('wg', ['set', MESH_LINK, 'listen-port', String(MESH_PORT)]);
@@ -232,6 +226,13 @@ class LinuxMeshDevice implements MeshDevice {
 
   #probeAddress(number: number): string {
     return probeAddress({ number, subnet: this.#options.subnet });
+  }
+
+  async #createDevice(): Promise<void> {
+    if (!hasTool('wg')) throw new ShoalError('failed-precondition', 'install wireguard-tools');
+    if (this.exists()) return;
+    await untilExited(MESH_LINK, this.#options.clock);
+    await createDevice(MESH_LINK, this.#options.log);
   }
 
   async #setAddresses({ number, mtu }: DeviceSettings): Promise<void> {
