@@ -144,6 +144,7 @@ export class ContainerdRuntime implements Runtime {
   readonly #options: RuntimeOptions;
   readonly #host: Omit<HostFacts, 'apparmorProfile' | 'cgroupParent' | 'processOf'>;
   readonly #specBuilder: SpecBuilder;
+  readonly #users: ImageUserFiles;
   readonly #sharedMemory: SharedMemory;
   readonly #imageMounts: ImageMounts;
   readonly #store: ContainerStore;
@@ -186,14 +187,14 @@ export class ContainerdRuntime implements Runtime {
       containerdState: options.containerdState,
       fileTool,
     });
-    const users = new ImageUserFiles(client, snapshotter);
+    this.#users = new ImageUserFiles(client, snapshotter);
     this.#sharedMemory = new SharedMemory(`${runDir}/shm`);
     this.#imageMounts = new ImageMounts(client, snapshotter, `${runDir}/images`);
     this.#specBuilder = new SpecBuilder({
       host: this.#host,
       apparmor: options.apparmor ?? new ApparmorHost(options.log),
       folders: this.#directories,
-      users,
+      users: this.#users,
       fileTool,
       sharedMemory: this.#sharedMemory,
       defaults: options.defaults ?? {},
@@ -294,6 +295,11 @@ export class ContainerdRuntime implements Runtime {
         await this.#table.saveShutdownExit(entry, (await this.#store.task(id))?.exitStatus);
       }),
     );
+  }
+
+  prefetch({ chainId }: Image): void {
+    // A failure is not cached, so `create` repeats the read and reports the error.
+    void this.#users.get(chainId);
   }
 
   async create(

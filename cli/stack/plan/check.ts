@@ -72,14 +72,18 @@ async function managersCheck(
   { expiresInMs, allowDowntime, allowSharedVolumes, consent }: CheckOptions,
 ): Promise<Pick<ReleaseCheck, 'refusals'> & Partial<ReleaseCheck>> {
   const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
-  const refused = await checkSteps(engine, orderedSteps(steps, needs));
+  const plan = planFields(change, consent);
+  const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
+  // The two checks run together. The result or error of the second one counts only if no step is refused.
+  const ofSteps = checkSteps(engine, orderedSteps(steps, needs));
+  const ofRelease = hasReleases ? checkRelease(engine, stack, request) : undefined;
+  await Promise.allSettled([ofSteps, ofRelease]);
+  const refused = await ofSteps;
   const refusals = refused.map(({ step, message }) =>
     printable(
       `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withRemedy(step, message)}${pruneAdvice(change, step)}`,
     ),
   );
-  const plan = planFields(change, consent);
-  const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
   if (hasReleases && refused.length > 0 && refused.every(({ step }) => pruneAdvice(change, step))) {
     // The same message names what else the suggested command would need.
     const removals = change.leftOver.map(({ Name: name }): Step => ({ kind: 'remove', name }));
@@ -89,11 +93,10 @@ async function managersCheck(
     });
     refusals.push(...pruned.refusals.map((refusal) => `With --prune: ${refusal}`));
   }
-  if (refusals.length > 0 || !hasReleases) return { refusals };
+  if (refusals.length > 0 || ofRelease === undefined) return { refusals };
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return { refusals: foreignVolumes.map((volume) => foreignVolumeText(stack, volume)) };
-  const check = checkRelease(engine, stack, request);
-  return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, check);
+  return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, ofRelease);
 }
 
 /** Returns undefined unless the managers check plans. */
