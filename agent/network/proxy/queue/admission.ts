@@ -1,6 +1,8 @@
 import type { Tick, Traffic } from './traffic.ts';
 import type { QueuePolicy } from './types.ts';
 
+type Order = Pick<QueuePolicy, 'isNewestFirst' | 'rejectedShare' | 'rejectedUploads'>;
+
 /** Visitors are giving up if this fraction of them leaves. */
 const LEAVING_SHARE = 0.1;
 /** While visitors give up, the queue admits this multiple of the requests that the tasks take. */
@@ -22,11 +24,7 @@ export class Admission {
   }
 
   /** `lowestLimits` is the number of tasks if all have the lowest limit, and otherwise 0. */
-  update(
-    tick: Tick,
-    traffic: Traffic,
-    lowestLimits: number,
-  ): Pick<QueuePolicy, 'isNewestFirst' | 'rejectedShare' | 'rejectedUploads'> {
+  update(tick: Tick, traffic: Traffic, lowestLimits: number): Order {
     const { waiting, used, outcomes } = tick;
     const { arrived, sent, now, lately } = traffic;
     // Once the oldest requests expire, each frees its slot for the next one and leaves its work behind. That must end at once.

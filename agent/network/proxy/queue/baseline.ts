@@ -5,8 +5,8 @@ import type { Tick, Traffic } from './traffic.ts';
 export const BUDGET_FACTOR = 1.5;
 /** The times over which the usual rates and the usual latency are averaged, and for which a new backend counts as idle. */
 const MEMORY_S = { rates: 30, latency: 4, idle: 2 } as const;
-/** Arrivals are a surge if they exceed `factor` times the usual rate by `excess` requests. Clustered arrivals need more. */
-const SURGE = { factor: 1.25, excess: 10 } as const;
+/** A surge exceeds `factor` times the usual rate by `excess` requests. A quiet site with pages above `slowS` needs half. */
+const SURGE = { factor: 1.25, excess: 10, slowS: 0.3 } as const;
 /** Arrivals are no surge if the tasks have had as many before, and have kept their latency for this long afterwards. */
 const PROOF_S = 2;
 /** The usual latency is that of at least this many pages. */
@@ -58,7 +58,8 @@ export class Baseline {
     if (this.#seconds === 0 && earlier <= 0) this.#seconds = MEMORY_S.idle;
     const expected = this.#seconds >= 1 ? this.rate * seconds : arrived;
     const dispersion = Math.max(1, this.#variance / (this.rate || 1));
-    const threshold = SURGE.excess * dispersion;
+    const isSmall = this.latency > SURGE.slowS && this.used < 1;
+    const threshold = (SURGE.excess * dispersion) / (isSmall ? 2 : 1);
     const proven = this.#prove(seconds, traffic, isLimited);
     const chance = 2 * Math.sqrt(dispersion * proven);
     const isUnproven = traffic.arrivedLately > SURGE.factor * proven + chance;
@@ -69,19 +70,13 @@ export class Baseline {
       Math.min(1, seconds / MEMORY_S.rates) * (outcomes.pages / seconds - this.#served);
     const missing = Math.max(this.pages, this.#served) * seconds;
     this.missingPages = outcomes.pages > 0 ? 0 : this.missingPages + missing;
-    if (
-      this.#latest.weight < MIN_PAGES / 2 ||
-      (!isLimited && (this.#excess < threshold / 2 || !isUnproven))
-    ) {
-      const isEnough = this.#latest.weight > MIN_PAGES;
-      this.latency = this.#latest.add(
-        outcomes,
-        isEnough ? Math.exp(-Math.min(1, seconds) / MEMORY_S.latency) : 1,
-      ).latency;
-    }
+    const isUsual = !isLimited && (this.#excess < threshold / 2 || !isUnproven);
+    const fading = this.#latest.weight > MIN_PAGES ? Math.min(1, seconds) / MEMORY_S.latency : 0;
+    if (isUsual || this.#latest.weight < MIN_PAGES / 2)
+      this.latency = this.#latest.add(outcomes, Math.exp(-fading)).latency;
     // A latency that was learned from a backlog is so high that the responses of relieved tasks count as static files.
     const { weight, pages, latency } = traffic.lately;
-    if (isLimited && this.latency > MIN_BUDGET_S && weight > MIN_PAGES && pages < weight / 4)
+    if (isLimited && this.latency > MIN_BUDGET_S && weight > MIN_PAGES / 2 && pages < weight / 4)
       this.latency = Math.min(this.latency, latency);
     if (isLimited) return;
     this.#seconds = Math.min(MEMORY_S.rates, this.#seconds + seconds);

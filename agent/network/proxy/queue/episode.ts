@@ -82,9 +82,10 @@ export class Episode {
     if (!this.#isConfirmed && this.#age > Math.max(usual.budget, wait)) return { pause: RELEASE_S };
     // The abandoned requests wait for something else than the tasks' capacity, and only block the others.
     const { weight, latency, patience, givenUp, excused } = this.#sinceFailing;
-    const isQuick = weight > 0 && (patience === 0 || latency < patience / 2);
-    // A few quick responses also occur in a collapse, but those do not overtake the abandoned requests.
-    const areOthersServed = isQuick && (weight > givenUp || excused >= givenUp / 5);
+    const isQuick = weight > 1 && (patience === 0 || latency < patience / 2);
+    // A few responses also occur in a collapse, but those are not far quicker, and do not overtake the abandoned requests.
+    const share = latency < patience / 6 ? 1 / 20 : 1;
+    const areOthersServed = isQuick && (weight > share * givenUp || excused >= givenUp / 5);
     const isFutile = isHolding && this.#failing > FUTILE_S && areOthersServed;
     return isFutile ? { isFutile, pause: RELEASE_S } : undefined;
   }

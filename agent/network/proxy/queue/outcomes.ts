@@ -4,7 +4,6 @@ import type { TaskReading } from './types.ts';
 const STATIC_S = 0.05;
 /** A response that takes less than this fraction of the usual latency is no page. */
 const PAGE_SHARE = 1 / 3;
-
 /** A task is always allowed this latency. A client that leaves it sooner has waited elsewhere, or was not interested. */
 export const MIN_BUDGET_S = 0.5;
 
@@ -39,11 +38,8 @@ export class Outcomes {
   weight = 0;
   #logarithms = 0;
 
-  static of(
-    reading: TaskReading,
-    weight: number,
-    { usual, budget, poll, ignoresFiles }: Scale,
-  ): Outcomes {
+  static of(reading: TaskReading, weight: number, scale: Scale): Outcomes {
+    const { usual, budget, poll, ignoresFiles } = scale;
     const sums = new Outcomes();
     sums.responses = reading.responses;
     const filesMs = reading.filesMs.filter((ms) => !ignoresFiles || ms > 1000 * budget);

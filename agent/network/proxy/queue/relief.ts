@@ -6,7 +6,9 @@ import { Trial } from './trial.ts';
 const SLOWDOWN = { explained: 4, explainedIfRare: 9, extreme: 12 } as const;
 const MIN_PAGES = 8;
 /** Pages must stay slow for this long, because the tasks can have a backlog from other proxies. */
-const STILL_SLOW_S = { usual: 5, extreme: 2.5, afterQuickPage: 20 } as const;
+const STILL_SLOW_S = { usual: 5, extreme: 2.5 } as const;
+/** A quick page shows for this long that the limit works. The time grows with a lasting overload. */
+const TRUST_S = { first: 20, max: 120 } as const;
 /** A task with at most this many requests from a proxy has hardly any. */
 const FEW_SLOTS = 2;
 
@@ -41,7 +43,7 @@ export class Relief {
     const servesLess = this.#isBelow(0.6, lately.pages) && lately.givenUp < lately.pages / 2;
     const isExplained = !servesLess && outcomes.slowLatency < factor * usual.latency;
     const isQuick = outcomes.timely > outcomes.slow || (outcomes.slow > 0 && isExplained);
-    const trusted = Math.min(STILL_SLOW_S.afterQuickPage, 2 * age);
+    const trusted = Math.min(2 * age, Math.max(TRUST_S.first, age - TRUST_S.first), TRUST_S.max);
     this.#trusted = isQuick ? trusted : this.#trusted - seconds;
     const isFew = used + this.#backlog < Math.max(peak.used / 2, FEW_SLOTS * tasks);
     this.#stillSlow = isFew && kept === 1 && !isQuick ? this.#stillSlow + seconds : 0;
@@ -51,11 +53,12 @@ export class Relief {
   trial({ outcomes, used, tasks }: Tick, { lately }: Traffic, usual: Baseline): Trial | undefined {
     const latency = outcomes.slowLatency;
     const kind = lately.latency > SLOWDOWN.extreme * usual.latency ? 'extreme' : 'usual';
-    if (latency === 0 || this.#stillSlow <= Math.max(latency, STILL_SLOW_S[kind])) return undefined;
-    if (this.#trusted > 0 && !this.#isBelow(0.2, lately.pages)) return undefined;
-    // The tasks can still be working off the requests from before the limit.
+    if (latency === 0 || this.#stillSlow <= Math.max(latency + 1, STILL_SLOW_S[kind]))
+      return undefined;
+    if (this.#trusted > (this.#isBelow(0.2, lately.pages) ? TRUST_S.first : 0)) return undefined;
+    // The tasks can still be working off the requests from before the limit, and their latency then falls.
     const isBusy = used > FEW_SLOTS * tasks && !this.#isBelow(0.6, lately.pages);
-    if (isBusy || latency < lately.latency / 2) return undefined;
+    if (isBusy || latency < 0.8 * lately.latency) return undefined;
     // A moderate latency can come from other proxies, which then have the rest of the peak.
     const capacity = latency > SLOWDOWN.explained * usual.latency ? this.#peak.slow : 0;
     return new Trial(latency, lately.pages, capacity);

@@ -70,10 +70,10 @@ export class RequestQueue {
   #count(reading: QueueReading) {
     const { arrived, left, waiting, weight, tasks } = reading;
     const seconds = Math.max(1, reading.elapsedMs) / 1000;
-    const { slow, givenUp, latency } = this.#traffic.lately;
+    const { latency, lately } = this.#traffic;
     const { latency: usual, budget } = this.#usual;
     const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * Math.max(latency, budget));
-    const scale = { usual, budget, poll, ignoresFiles: slow + givenUp > 1 };
+    const scale = { usual, budget, poll, ignoresFiles: lately.slow + lately.givenUp > 1 };
     const sums = { sent: 0, used: 0, earlier: -arrived, outcomes: new Outcomes() };
     const tick = { seconds, arrived, left, waiting, tasks: tasks.size, ...sums };
     const byTask: [name: string, TaskLimit, Outcomes][] = [];

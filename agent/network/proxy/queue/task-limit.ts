@@ -1,14 +1,12 @@
 import type { Outcomes } from './outcomes.ts';
 import type { TaskReading } from './types.ts';
 
-/** The slots that a page with a latency of zero adds. A limit grows faster until its task has been too slow once. */
-const GAIN = { first: 2, later: 0.5 } as const;
+/** The slots that a page with a latency of zero adds. Until a task has been too slow once, each second of latency counts, up to `maxS`. */
+const GAIN = { first: 2, later: 0.5, maxS: 3 } as const;
 /** A request's claim on its slot fades over this fraction of `Scale.poll`, so that long polls and uploads block nobody. */
 const FADE = 0.4;
-
 /** A quick page excuses this many abandoned requests beyond those that the task has. */
 const CREDIT = 8;
-
 /** A task with a backlog of abandoned requests has this much less, so that a single request keeps its slot for 7 s. */
 const BURIED_SLOTS = 0.35;
 
@@ -79,7 +77,9 @@ export class TaskLimit {
     this.#credit -= givenUp;
     if (lost !== 0 || latency > 0) this.#isBuried = lost > 0 && margin <= 0;
     this.isSaturated ||= margin < 0 || lost > 0;
-    const gain = this.isSaturated ? GAIN.later : GAIN.first * Math.max(1, latency);
+    const gain = this.isSaturated
+      ? GAIN.later
+      : GAIN.first * Math.max(1, Math.min(GAIN.maxS, latency));
     const change = gain * margin - lost;
     if (this.#slots === undefined) this.#sinceQuick = Infinity;
     const slots = this.#slots ?? this.used + 1;

@@ -26,6 +26,8 @@ export class Traffic {
   left = 0;
   /** Requests in about the last `LATELY_S`. */
   arrivedLately = 0;
+  /** The latency in `lately`, as of the last time that it had a page. */
+  latency = 0;
   readonly now = new Outcomes();
   readonly lately = new Outcomes();
 
@@ -37,7 +39,7 @@ export class Traffic {
     this.now.add(outcomes, kept * kept);
     const keptLately = Math.max(0, 1 - seconds / LATELY_S);
     this.arrivedLately = keptLately * this.arrivedLately + arrived;
-    this.lately.add(outcomes, keptLately);
+    if (this.lately.add(outcomes, keptLately).weight > 0.5) this.latency = this.lately.latency;
   }
 
   /** Returns the patience of clients if many give up at about the time that pages take, and otherwise undefined. */

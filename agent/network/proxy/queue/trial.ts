@@ -2,7 +2,7 @@ import { BUDGET_FACTOR } from './baseline.ts';
 import { LATELY_S, type Tick, type Traffic } from './traffic.ts';
 
 /** The tasks get as many pages as they serve in a window of `factor` latencies, which adds a backlog of at most `backlogS`. */
-const WINDOW = { factor: 4, backlogS: 8, failedShare: 0.75 } as const;
+const WINDOW = { factor: 4, backlogS: 8, failedShare: 0.75, proofS: 5 } as const;
 
 /**
  * Tests whether the limit lowers what is served, by giving the tasks slots in proportion to the pages that they serve. Behind
@@ -15,7 +15,7 @@ export class Trial {
   readonly #start: Readonly<{ latency: number; pages: number; capacity: number }>;
   #age = 0;
 
-  /** The tasks serve `pages` in `LATELY_S` with `latency`, and are known to be able to serve `capacity`. */
+  /** The tasks serve `pages` in `LATELY_S` with `latency`, and have served `capacity`, which must show within `proofS`. */
   constructor(latency: number, pages: number, capacity: number) {
     this.budget = BUDGET_FACTOR * latency;
     this.#start = { latency, pages, capacity: Math.max(pages, capacity) };
@@ -31,9 +31,13 @@ export class Trial {
     // At first, clients also leave because they have spent their patience in the queue.
     const isSettled = lately.patience > 2 * latency || this.#age > 2 * latency + LATELY_S;
     const isAbandoned = isSettled && lately.givenUp > lately.pages + 2;
-    if (isAbandoned || lately.latency > WINDOW.failedShare * window) return undefined;
+    // Responses that take much longer than the window count as long polls, so the trial sees neither them nor their clients leave.
+    const isSilent = this.#age > window + LATELY_S && lately.pages < pages / 8;
+    if (isAbandoned || isSilent || lately.latency > WINDOW.failedShare * window) return undefined;
+    const isRefuted = this.#age > Math.min(latency + 1, WINDOW.proofS) && lately.pages < pages;
     const backlog = lately.patience > latency ? 2 * lately.givenUp : 0;
-    const slots = (Math.max(capacity, lately.pages) / LATELY_S) * window - backlog;
+    const slots =
+      (Math.max(isRefuted ? pages : capacity, lately.pages) / LATELY_S) * window - backlog;
     // The new slots should go to new requests, and not to those that are about to expire.
     return waiting > 0 ? Math.min(slots, used + arrived) : slots;
   }

@@ -239,6 +239,13 @@ export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
   'dependency in a burst, varies by request': forAsynchronous(
     dependencyInBurst(() => ({ dependencyMs: 1500, dependencySpreadMs: 2500 })),
   ),
+  'dependency in a burst, varies widely': forAsynchronous(
+    dependencyInBurst(() => ({
+      dependencyMs: 2000,
+      dependencySpreadMs: 18_000,
+      patienceMs: 30_000,
+    })),
+  ),
   'one endpoint hangs': forAsynchronous(
     harmless((rate) => ({ waiting: { rate: 2 * rate, waitMs: Infinity, patienceMs: 5000 } }), 0.95),
   ),
