@@ -17,6 +17,8 @@ import { OPEN, type Review, type Step, type Trial, type Verdict } from './object
 
 /** A value has changed if it differs by this factor. */
 const CHANGE = 1.15;
+/** A value is still rising if its fast window exceeds the stable one by this factor. */
+const RISING = 1.05;
 /** Factors by which the traffic must grow to count as more load, during a step and during a bottleneck. */
 const MORE_TRAFFIC = { step: 1.25, bottleneck: 1.5 } as const;
 /** Below this many bytes per second, a task has received less than one request in the metric's window. */
@@ -73,9 +75,10 @@ export class FootprintObjective implements LoadObjective {
     if (
       this.#hasMoreTraffic(before, Math.max(MORE_TRAFFIC.step, (1 + ready / before.replicas) / 2))
     )
-      return { kind: 'helped', next };
-
-    if (value * CHANGE < (before.value ?? 0)) return { kind: 'helped', next: { ...next, before } };
+      return { kind: 'helped', next, isDoubtful: true };
+    // New tasks also lower the mean by not having reached their footprint yet.
+    if (value * CHANGE < (before.value ?? 0))
+      return { kind: 'helped', next: { ...next, before }, isDoubtful: true };
     const replicas = bottleneck === undefined ? before.replicas : decayed(bottleneck);
     return { kind: 'useless', after: pointOf(this.#seen), replicas };
   }
@@ -84,7 +87,12 @@ export class FootprintObjective implements LoadObjective {
     if (!this.#isInDoubt) return 'resolved';
     const hasRisen = this.#seen.value > CHANGE * (after.value ?? 0);
     if (!hasRisen) return 'unchanged';
-    return this.#hasMoreTraffic(after, MORE_TRAFFIC.bottleneck) ? 'changed' : 'worsened';
+    // Memory that has risen before the traffic did is the footprint, which `after` can have missed.
+    const { fast, stable } = this.#seen.read;
+    const isRising = this.#isCpu || (fast?.ratio ?? Infinity) > RISING * (stable?.ratio ?? 0);
+    return isRising && this.#hasMoreTraffic(after, MORE_TRAFFIC.bottleneck)
+      ? 'changed'
+      : 'worsened';
   }
 
   probe(): Step {

@@ -99,7 +99,7 @@ function advanceTrial(
         ready < maxReplicas
           ? begun(verdict.next, fleet)
           : { ...trial, ...verdict.next, before: trial.before };
-      return { ...state, bottleneck: undefined, trial: next };
+      return { ...state, ...(!verdict.isDoubtful && { bottleneck: undefined }), trial: next };
     }
     case 'useless': {
       const conclusive = conclusiveCount(trial.before.replicas, objective, fleet);

@@ -24,8 +24,8 @@ export type Verdict =
   | Readonly<{ kind: 'open'; changes?: Partial<Step> }>
   /** The reason for the trial has gone. `learned` updates the state. */
   | Readonly<{ kind: 'resolved'; learned?: Partial<CapacityState> }>
-  /** The added tasks have helped, but are not enough. */
-  | Readonly<{ kind: 'helped'; next: Step }>
+  /** The added tasks have helped, but are not enough. With `isDoubtful`, a useless next step returns to the known bottleneck. */
+  | Readonly<{ kind: 'helped'; next: Step; isDoubtful?: boolean }>
   | (Readonly<{ kind: 'useless' }> & Useless);
 
 /** The added tasks have not helped, or have made things worse. Only `replicas` tasks are useful. */
