@@ -96,3 +96,6 @@ function metricOf(metric: StoredMetric, tasks: readonly StoredTask[]): MetricInp
 function windowed(stable: number | null | undefined, fast: number | null | undefined): Windowed {
   return { stable: stable ?? undefined, fast: fast ?? undefined };
 }
+
+/** Keeps four decimal places, because decision inputs are stored as text. */
+export const rounded = (value: number): number => Math.round(value * 1e4) / 1e4;

@@ -8,7 +8,9 @@ import type { Autoscaling, Resources, Service } from '../../shared/gen/shoal/v1/
 import {
   type FilledAutoscaleSpec,
   METRIC_WINDOW_MS,
+  type MissRule,
   metricName,
+  missRuleOf,
   withAutoscaleDefaults,
 } from '../../shared/model/autoscale/autoscale.ts';
 import { sameValue } from '../../shared/model/equal.ts';
@@ -31,7 +33,7 @@ import type { Outlook } from './forecast/outlook.ts';
 import { measuresWork, workloadOf } from './imbalance.ts';
 import { LoadHistory } from './load-history.ts';
 import { resumeMemory } from './memory.ts';
-import { type MissRule, missRuleOf, routedInput } from './routed/input.ts';
+import { routedInput } from './routed/input.ts';
 import type { Windows } from './signals.ts';
 import type { ExternalMetric, ExternalReader } from './sources.ts';
 import { trialKindOf } from './trial/load.ts';

@@ -1,18 +1,18 @@
-// Checks a step, and either keeps it, takes another one or undoes it.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
 import { bottleneckAfter, isStarting, PROBE_INTERVAL_MS } from '../trial/machine.ts';
 import type { Trial, Useless } from '../trial/objective.ts';
 import { demandOf, failsMore, gains, hasMoreDemand, isFaster, servesLess } from './comparison.ts';
 import { isConclusive, isFlood, isMet, isMissed, isTelling, isUnreachable } from './misses.ts';
-import { GROWTH, type Measurement, measure, needOf, UNDERUSED, withStep } from './step.ts';
+import { GROWTH, isLight, type Measurement, measure, needOf, UNDERUSED, withStep } from './step.ts';
 import type { Situation } from './windows.ts';
 import { countIn, ENOUGH, FEW, MEMORY_MS, pointOf, RARE, windowsSince } from './windows.ts';
 
+type Trying = State & Readonly<{ trial: Trial }>;
+
 /** Ends a step that has met the target or has caused errors. While its tasks start, a longer measurement replaces the first. */
 export function check(known: State, step: Trial, s: Situation): State {
-  const { ready, windows } = s;
-  const { before } = step;
+  const [{ ready, windows }, { before }] = [s, step];
   // If clients give up, a new task serves them only until its own backlog has grown. That moment shows its capacity.
   const { abandoned, rejected, medianMs, answered } = windows.fast;
   const isFull = rejected > RARE || (abandoned > RARE && medianMs > s.slowMs);
@@ -34,22 +34,23 @@ export function check(known: State, step: Trial, s: Situation): State {
   const isOver = (hasAdded || isComplete || before.missed === undefined) && !windows.queue;
   if (sample && isOver && isMet(sample, s, gains(before, now.point) ? ready : before.replicas))
     return succeeded(state, pointOf(sample, ready), s);
-  const hasTraffic = window && countIn(window.arrivals, window) >= FEW;
-  const isReliable = window ? hasTraffic && isTelling(window, s) : now.showsCapacity;
-  if (!hasAdded) return isReliable ? withStep(state, trial, now, s) : state;
+  const isPointless = isComplete && window?.quickBusy !== undefined && isUnreachable(s, window);
+  if (!hasAdded && isPointless) return { ...known, trial: undefined, bottleneck: undefined };
+  const isReliable = window && countIn(window.arrivals, window) >= FEW && isTelling(window, s);
+  if (!hasAdded) return (isReliable ?? now.showsCapacity) ? withStep(state, trial, now, s) : state;
   // Tasks are declared useless only after their warm-up.
   const isWarm = windowsSince(s, state.changedAtMs + s.warmupMs).includes(longest);
   return evaluate(state, now, isComplete && isWarm, s);
 }
 
-type Trying = State & Readonly<{ trial: Trial }>;
-
 /** Decides between another step and undoing this one, which has added its tasks and has not met the target yet. */
 function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situation): State {
-  const { trial } = state;
+  const [{ trial }, { point: after, window }, { ready, maxReplicas: max }] = [state, now, s];
   const { before, peakRate } = trial;
-  const { point: after, window } = now;
-  const { ready, maxReplicas: max } = s;
+  // Unless the load explains the misses, only a certain gain shows that the step has helped.
+  const isCertain = gains(before, after, 2) || isFaster(before, after, 2);
+  if (window && !isCertain && !isMet(window, s) && isLight(window, before.replicas, s))
+    return isFinal ? undone(state, { after, replicas: before.replicas }, s) : state;
   const hasGained = gains(before, after);
   const next = withStep(state, { ...trial, isConfirmed: trial.isConfirmed || hasGained }, now, s);
   const isLosing = window !== undefined && window.lost > 2 * s.missBudget;
@@ -78,18 +79,21 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   if (!after.waiting && (isBest || isMet(window, s)))
     return isBest || isLate || isConclusive(window, before, s) ? succeeded(state, after, s) : state;
   // Tasks that serve far less than before show a bottleneck, unless the step lacks room for the tasks that the load needs.
-  const isUnderused = after.rate < enough && (!areTooFew || (window.isSaturated && ready >= max));
+  const isQueued = window.isSaturated || window.lost - window.abandoned - window.rejected > 0.1;
+  const isLower = !before.rate || after.rate / ready < before.rate / before.replicas;
+  const isUnderused = after.rate < enough && (!areTooFew || (isQueued && ready >= max && isLower));
   const isSurplus = isUnderused || (isFlood(s) && 2 * window.busy < ready - 1);
-  if (canGrow ? hasHelped : !isSurplus && (hasHelped || (areTooFew && (isSwamped || isSlow))))
+  const isShort = (areTooFew && (isSwamped || isSlow)) || (window.isSaturated && !enough);
+  if (canGrow ? hasHelped : !isSurplus && (hasHelped || isShort))
     return withStep({ ...state, bottleneck: undefined }, { ...trial, isConfirmed: true }, now, s);
   // The effect of a small step can be lost in the noise.
   const replicas = ceil(GROWTH.min * before.replicas);
   if (canGrow && ready < replicas)
     return { ...state, trial: { ...trial, replicas, capacity: undefined, startedAtMs: s.nowMs } };
-  const isComparable = after.timed >= ENOUGH && !before.waiting && !after.waiting;
-  const isHarmful = isComparable && servesLess(before, after);
   // Of a step that has helped, only the tasks stay that the served rate needs.
   const useful = Math.max(before.replicas, hasHelped ? ceil((ready * after.rate) / enough) : 0);
+  const isComparable = after.timed >= ENOUGH && !before.waiting && !after.waiting;
+  const isHarmful = isComparable && servesLess(before, after);
   return undone(state, { after, replicas: useful, isHarmful }, s);
 }
 
@@ -99,13 +103,14 @@ function undone({ trial, ...state }: Trying, result: Useless, { nowMs }: Situati
 
 /** The capacity is the rate per task at which the target was last missed, unless the tasks have served far more since. */
 function succeeded({ trial, ...state }: Trying, after: Trial['before'], s: Situation): State {
-  const ended = { ...state, trial: undefined, bottleneck: undefined, endedAtMs: s.nowMs };
+  // Clients that wait for each response saturate any number of tasks, so the count must not follow their rate.
+  const met = Math.max(needOf(after, after.replicas), UNDERUSED * trial.peakRate);
+  const known = { ...state, limitRate: state.limitRate && Math.max(state.limitRate, met) };
+  const ended = { ...known, trial: undefined, bottleneck: undefined, endedAtMs: s.nowMs };
   const isConfirmed = trial.isConfirmed || gains(trial.before, after);
   if (s.updating || trial.isPeakUncertain || !trial.capacity) return ended;
   if (!isConfirmed && !isFaster(trial.before, after)) return ended;
-  const measured = trial.before.rate / trial.before.replicas;
-  // Clients that wait for each response saturate any number of tasks, so the count must not follow their rate.
-  const limitRate = Math.max(measured, UNDERUSED * trial.peakRate, needOf(after, after.replicas));
+  const limitRate = Math.max(trial.before.rate / trial.before.replicas, met);
   const limitUntilMs = s.nowMs + MEMORY_MS[isConfirmed ? 'measured' : 'unconfirmed'];
   return { ...ended, limitRate, limitUntilMs, rejectsAtLimit: trial.hasRejected };
 }

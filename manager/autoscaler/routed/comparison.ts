@@ -1,10 +1,8 @@
-// Compares a service's results at two points.
 import type { OperatingPoint as Point } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ENOUGH, FEW, noiseOf, RARE } from './windows.ts';
 
 /** A result has changed if it differs by this factor, and by more than chance explains. */
 const CHANGE = 1.15;
-
 /** Version 0.5.0 did not store the demand. */
 export const demandOf = ({ demand, rate }: Point) => demand ?? rate;
 const rateOf = ({ rate }: Point) => rate;

@@ -1,4 +1,3 @@
-// One decision: checks a step, reviews a bottleneck or takes a first step, and returns the count.
 import type { Bottleneck, CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
 import { withReadyCount } from '../trial/machine.ts';
@@ -37,8 +36,8 @@ export function control(known: State, s: Situation): Sizing {
   const sizing = bottleneck ? { replicas: ceil(allowed || 1), state } : steadyCount(state, s);
   // While requests get no response, nothing shows that fewer tasks would do. The long polls that remain at night, and
   // the abandoned requests of one client, are too few to count.
-  const isOneClient = oneTask > 0 ? isFlood(s) && current.timed > 0 : s.isOneClient;
-  const matters = current.arrivals > Math.max(oneTask, 1) / 2 && !isOneClient;
+  const isOneClient = oneTask > 1 ? isFlood(s) && current.timed > 0 : s.isOneClient;
+  const matters = current.arrivals > Math.max(oneTask, 1.5) / 2 && !isOneClient;
   const isBlind = (isUnanswered(current) && matters) || (bottleneck && isSilent(current));
   return { ...sizing, replicas: Math.max(sizing.replicas, isBlind ? replicas : 0) };
 }

@@ -1,23 +1,10 @@
-import { nsToMs } from '../../../shared/docker/units.ts';
-import type { AutoscaleMetric } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { DEFAULT_LATENCY_PERCENTILE } from '../../../shared/model/autoscale/autoscale.ts';
+import type { MissRule } from '../../../shared/model/autoscale/autoscale.ts';
 import * as histogram from '../../integrations/traffic/counts.ts';
 import type { TrafficReader, TrafficWindow } from '../../integrations/traffic/types.ts';
+import { rounded } from '../recorded-inputs.ts';
 import type { Windows } from '../signals.ts';
 import type { MetricInput } from '../types.ts';
 import { FEW, WINDOW_MS } from './windows.ts';
-
-/** A request that takes longer than `targetMs` is a miss. `percentile` is the fraction that must not miss. */
-export type MissRule = Readonly<{ targetMs?: number; percentile: number }>;
-
-/** Reports whether one client has abandoned most of the abandoned requests. */
-const isOfOneClient = (counts: histogram.Counts) => histogram.largestClientShare(counts) >= 0.7;
-
-export function missRuleOf({ kind }: AutoscaleMetric): MissRule {
-  if (kind?.$case !== 'latency') return { percentile: DEFAULT_LATENCY_PERCENTILE };
-  const { targetNs, percentile = DEFAULT_LATENCY_PERCENTILE } = kind.value;
-  return { targetMs: nsToMs(targetNs), percentile };
-}
 
 /** Summarizes a service's traffic for a decision. */
 export function routedInput(
@@ -34,7 +21,7 @@ export function routedInput(
   const isOneClient = all.some(({ counts }) => {
     const abandoned = histogram.abandonedOf(counts);
     const budget = (1 - rule.percentile) * (abandoned + counts.requests - counts.shed);
-    return abandoned >= Math.max(FEW, budget) && isOfOneClient(counts);
+    return abandoned >= Math.max(FEW, budget) && histogram.isOneClient(counts);
   });
   const windows = { fast, short, stable, long, ...(queue && queue.waiting > 0 && { queue }) };
   return { kind: 'routed', windows, ...(isOneClient && { isOneClient }) };
@@ -45,8 +32,8 @@ function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: M
   const { arrived, requests, errors, rejected, shed, timed } = counts;
   // A client that leaves before the target time is no miss, unless most requests of many clients end that way.
   const all = histogram.withAbandoned(counts, Math.min(targetMs, histogram.EARLY_LEAVE_MS));
-  const isCommon = targetMs === Infinity || (all.abandoned > requests && !isOfOneClient(counts));
-  const waits = isCommon ? all : histogram.withAbandoned(counts, targetMs);
+  const isCommon = all.abandoned > requests && !histogram.isOneClient(counts);
+  const waits = isCommon || targetMs === Infinity ? all : histogram.withAbandoned(counts, targetMs);
   // A request that times out has no latency. Neither have most responses of a busy proxy, but those succeed.
   const untimed = timed < requests - errors ? 0 : Math.min(errors, requests - timed);
   const unserved = rejected + Math.max(shed, untimed);
@@ -59,6 +46,7 @@ function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: M
   const medianMs = rounded(histogram.latencyQuantileMs(counts, 0.5) ?? 0);
   const latencyMs = rounded(histogram.latencyQuantileMs(waits, percentile) ?? 0);
   const boundMs = Math.min(1.1 * histogram.totalLatencyMs(counts), 2 * ended * latencyMs);
+  const quickMs = unserved <= requests / 100 && histogram.besideClusterMs(counts, waits, targetMs);
   return {
     lengthMs: windowMs,
     arrivals: perSecond(arrived - histogram.abandonedOf(counts) + waits.abandoned),
@@ -67,6 +55,7 @@ function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: M
     failed: shareOf(Math.min(answered, errors - unserved), answered),
     concurrent: rounded(window.concurrent),
     busy: rounded(Math.min(Math.max(counts.busyMs, ended * medianMs), boundMs) / windowMs),
+    ...(quickMs && { quickBusy: rounded(quickMs / windowMs) }),
     timed: rounded(timed),
     medianMs,
     latencyMs,
@@ -77,6 +66,3 @@ function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: M
     isSaturated: counts.saturatedMs >= windowMs / 2,
   };
 }
-
-/** Keeps four decimal places, because decision inputs are stored as text. */
-const rounded = (value: number) => Math.round(value * 1e4) / 1e4;

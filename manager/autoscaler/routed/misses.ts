@@ -1,8 +1,7 @@
-// Decides whether the traffic in a window misses the target.
 import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { falls, hasRareMisses } from './comparison.ts';
 import type { RouteWindow, Situation } from './windows.ts';
-import { countIn, ENOUGH, FEW, noiseOf, pointOf, UTILIZATION, WINDOW_MS } from './windows.ts';
+import { countIn, ENOUGH, FEW, noiseOf, pointOf, RARE, UTILIZATION, WINDOW_MS } from './windows.ts';
 
 /** Hardly anyone is served if tasks respond to fewer than this fraction of the arrivals. */
 const NOBODY = 0.1;
@@ -25,12 +24,12 @@ export function isMissed(window: RouteWindow, s: Situation): boolean {
   const ended = countIn(window.rate, window);
   const chance = noiseOf(ended) * (Math.sqrt(missBudget) + noiseOf(ended) / 2);
   if (ended < FEW || (s.isLatency && !isTelling(window, s))) return false;
+  const isHopeless = isUnreachable(s, isShort ? s.current : window);
   // Queues form randomly for a second or two, so a short window needs more.
-  if (window.lost > (isShort ? 3 : 1) * missBudget + chance) return true;
+  if (window.lost > (isHopeless ? RARE : (isShort ? 3 : 1) * missBudget) + chance) return true;
   const tolerated = target * (isShort ? rules.fast.threshold : 1 + rules.toleranceUp);
   if (!s.isLatency) return window.medianMs > s.slowMs && window.busy > tolerated * s.ready;
   const isSlow = (isShort ? window.medianMs : window.latencyMs) > tolerated;
-  const isHopeless = isUnreachable(s, isShort ? s.current : window);
   return isSlow && window.missed > missBudget + chance && !isHopeless;
 }
 
@@ -49,9 +48,12 @@ export function isConclusive(window: RouteWindow, before: OperatingPoint, s: Sit
   return (isLarge || window.lengthMs >= WINDOW_MS.long) && !isNoise;
 }
 
-/** Reports whether one client abandons its requests, while the others get quick responses and no rejections. */
-export const isFlood = ({ isOneClient, windows: { long }, slowMs, missBudget }: Situation) =>
-  isOneClient && long.timed > 0 && long.medianMs <= slowMs && long.rejected <= missBudget;
+/** Reports whether one client abandons its requests, while the others get quick responses, or even a queue serves nobody. */
+export function isFlood({ isOneClient, windows: { long }, ...s }: Situation): boolean {
+  const isAlone = isUnanswered(long) && long.lost - long.abandoned > NOBODY;
+  const areOthersQuick = long.timed > 0 && long.medianMs <= s.slowMs;
+  return isOneClient && long.rejected <= s.missBudget && (areOthersQuick || isAlone);
+}
 
 /** Reports whether requests arrive, and hardly any gets a response. */
 export function isUnanswered(window: RouteWindow): boolean {
@@ -64,9 +66,10 @@ export function isUnanswered(window: RouteWindow): boolean {
 export const isSilent = ({ timed, rate, concurrent }: RouteWindow) =>
   timed + rate === 0 && concurrent >= FEW / 2;
 
-/** Reports whether the latency would be above the target even without any queueing. */
+/** Reports whether the latency would be above the target even without any queueing. Lost requests deserve a step first, unless they are one client's. */
 export function isUnreachable(s: Situation, window = s.current): boolean {
-  const busy = window.busy / s.ready;
-  const isQuiet = busy < UTILIZATION && window.lost <= s.missBudget && !s.windows.queue;
-  return s.isLatency && isQuiet && window.latencyMs * (1 - busy) > s.target;
+  const busy = (window.quickBusy ?? window.busy) / s.ready;
+  const isSpared = window.quickBusy !== undefined && (s.isOneClient || s.ready >= s.maxReplicas);
+  const isQuiet = busy < UTILIZATION && (window.lost <= s.missBudget || isSpared);
+  return s.isLatency && isQuiet && !s.windows.queue && window.latencyMs * (1 - busy) > s.target;
 }

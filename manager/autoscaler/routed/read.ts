@@ -1,12 +1,11 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { AutoscaleMetric } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { metricName } from '../../../shared/model/autoscale/autoscale.ts';
+import { metricName, missRuleOf } from '../../../shared/model/autoscale/autoscale.ts';
 import { percentile } from '../../../shared/model/autoscale/values.ts';
 import { limitsAt } from '../limits.ts';
 import { recallState } from '../trial/state.ts';
 import type { MetricInput, Question, Read } from '../types.ts';
 import { control } from './control.ts';
-import { missRuleOf } from './input.ts';
 import { isMet } from './misses.ts';
 import { findingOf, summaryOf, valueIn, withRecords } from './report.ts';
 import { propose, type Sizing } from './steady.ts';
@@ -23,8 +22,7 @@ export function readRouted(
   { windows, isOneClient }: Extract<MetricInput, { kind: 'routed' }>,
   { rules, input, capacity, nowMs }: Question,
 ): Read {
-  const { kind } = metric;
-  const { replicas, updating } = input;
+  const [{ kind }, { replicas, updating }] = [metric, input];
   const isLatency = kind?.$case === 'latency';
   const rule = missRuleOf(metric);
   const name = metricName(metric);

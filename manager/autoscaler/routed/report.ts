@@ -12,7 +12,6 @@ import { countIn, ENOUGH, FEW, MEMORY_MS, pointOf, UTILIZATION, windowsSince } f
 
 /** Descriptions omit smaller shares of the requests. */
 const NOTABLE_SHARE = 0.01;
-
 const perSecond = (rate: number) => quantity(rate, '/s');
 
 /** Returns a metric's value in the unit of its target. A window without responses has no latency. */

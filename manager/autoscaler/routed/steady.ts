@@ -1,4 +1,3 @@
-// The count while the target is met, and what is learned from that traffic.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil, proposeByTotal, toleranceOf } from '../ratio.ts';
 import { isUnreachable } from './misses.ts';
@@ -21,8 +20,8 @@ export function steadyCount(state: State, s: Situation): Sizing {
   const { fast, short, stable } = s.windows;
   if (s.isLatency && (state.limitRate === 0 || isUnreachable(s)))
     return { replicas: Math.min(s.replicas, reduced(state, s)), state };
-  // The backlog and the retries of a burst stay in the longer windows for a while.
-  const isSettled = windowsSince(s, state.endedAtMs).includes(stable);
+  // The backlog and the retries of a burst stay in the longer windows for a while. So do the WebSockets that a scale-down has moved.
+  const isSettled = windowsSince(s, Math.max(state.endedAtMs, state.reducedAtMs)).includes(stable);
   const byRate = (rate: number) => rate / (UTILIZATION * state.limitRate || Infinity);
   const byCount = (count: number) => (s.isLatency ? 0 : count / s.target);
   const concurrent = Math.min(stable.concurrent, isSettled ? Infinity : short.concurrent);
@@ -39,7 +38,12 @@ export function steadyCount(state: State, s: Situation): Sizing {
 
 /** Returns the lowest count that is justified while the capacity of a task is unknown. */
 function reduced(state: State, s: Situation): number {
-  const window = s.current;
+  const [window, { quickBusy, missed }] = [s.current, s.windows.long];
+  const explored = Math.min(s.ready - 1, ceil(s.ready * EXPLORATION_STEP));
+  const isSettled = windowsSince(s, state.changedAtMs).includes(s.windows.long);
+  // Slow requests can occupy workers, which shows only once they delay others. Their tasks are therefore removed in steps.
+  if (quickBusy !== undefined && isSettled && missed > UTILIZATION * s.missBudget)
+    return Math.min(ceil(window.busy / UNQUEUED), Math.max(explored, ceil(quickBusy / UNQUEUED)));
   if (window.lost > s.missBudget || window.rejected > s.missBudget / 2) return s.ready;
   // A queue with one server has a latency that is proportional to 1 / (1 - utilization).
   const affordable = 1 - ((1 - window.busy / s.ready) * window.latencyMs) / s.target;
@@ -48,7 +52,7 @@ function reduced(state: State, s: Situation): number {
     ceil(window.busy / Math.min(UNQUEUED, utilization)),
     window.missed <= s.missBudget ? ceil(window.arrivals / state.provenRate || 0) : Infinity,
     // A task that handles many requests at once gives no sign of its capacity, so that is approached in steps.
-    hasMargin(state, s) ? Math.min(s.ready - 1, ceil(s.ready * EXPLORATION_STEP)) : Infinity,
+    hasMargin(state, s) ? explored : Infinity,
   );
 }
 
@@ -61,8 +65,8 @@ export function learn(state: State, s: Situation): State {
   const rate = window.answered / s.ready;
   // Requests have become cheaper if the tasks would be idle for much of the time at their supposed capacity.
   const isLight = !state.rejectsAtLimit && (!s.isLatency || window.latencyMs <= s.target / 2);
-  const safeRate = isLight ? Math.max(rate, (UTILIZATION * window.answered) / window.busy) : 0;
-  const limitRate = state.limitRate && Math.max(state.limitRate, safeRate);
+  const safeRate = isLight ? (UTILIZATION * window.answered) / window.busy : 0;
+  const limitRate = state.limitRate && Math.max(state.limitRate, rate, safeRate);
   return { ...known, provenRate: Math.max(state.provenRate, rate), limitRate };
 }
 

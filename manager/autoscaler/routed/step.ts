@@ -1,4 +1,3 @@
-// Computes the count from the arrivals, the backlog and the capacity of a task.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { REPORT_DELAY_MS } from '../../integrations/traffic/table.ts';
 import { ceil } from '../ratio.ts';
@@ -13,8 +12,8 @@ export const DRAIN_S = 8;
 export const GROWTH = { min: 1.5, max: 2 } as const;
 /** Tasks that serve less than this fraction of what they have served before are probably limited by something else. */
 export const UNDERUSED = 0.6;
-/** For this long after a change of the count, new tasks can be cold, and a miss is the result of a scale-down. */
-const RECENT_MS = 30_000;
+/** For 30 s after a change of the count, new tasks can be cold, and a miss is the result of a scale-down. */
+const isRecent = (atMs: number, s: Situation) => s.nowMs - atMs < 30_000;
 
 /** `showsCapacity` is false if the tasks may have been idle, or have worked for clients that had left. */
 export type Measurement = { point: Trial['before']; showsCapacity: boolean; window?: RouteWindow };
@@ -22,11 +21,11 @@ export type Measurement = { point: Trial['before']; showsCapacity: boolean; wind
 /** Measures by a window. Without one, it uses the newest samples of a queue, if they began after `sinceMs`. */
 export function measure(window: RouteWindow | undefined, sinceMs: number, s: Situation) {
   if (!window) return s.nowMs - sinceMs < REPORT_DELAY_MS ? undefined : measureQueue(s);
-  const { lost, rejected, medianMs, answered, arrivals, isSaturated } = window;
+  const { lost, rejected, medianMs, answered, arrivals, isSaturated, quickBusy } = window;
   const point = pointOf(window, s.ready, s.windows.queue?.waiting);
   // Quick responses to only a part of the arrivals are those before a hang.
   const isLoaded = medianMs > s.slowMs || rejected > 0 || answered > UTILIZATION * arrivals;
-  const isWorking = !s.windows.queue && isLoaded && lost - rejected < 1 - UTILIZATION;
+  const isWorking = !s.windows.queue && !quickBusy && isLoaded && lost - rejected < 1 - UTILIZATION;
   return { point, window, showsCapacity: (isSaturated || isWorking) && point.responses >= FEW };
 }
 
@@ -53,6 +52,13 @@ export function isBurst(point: Trial['before'], s: Situation): boolean {
   return (isFull || !!queue) && hasMoreDemand(point, newest ?? pointOf(short));
 }
 
+/** Reports whether the usual request is quick or a long poll, and `replicas` tasks have time for it. A static file counts as 50 ms. */
+export function isLight(window: RouteWindow, replicas: number, s: Situation): boolean {
+  const usualMs = (window.medianMs || Infinity) < 10_000 ? Math.max(50, window.medianMs) : s.slowMs;
+  const isCalm = !s.windows.queue && window.rejected <= s.missBudget && usualMs <= s.slowMs;
+  return isCalm && (window.arrivals * usualMs) / 1000 < UTILIZATION * replicas;
+}
+
 /** Returns the number of tasks that the arrivals and the backlog need, if each can serve `capacity` requests per second. */
 export function needOf(point: Trial['before'], capacity: number): number {
   const arrivals = demandOf(point);
@@ -61,9 +67,8 @@ export function needOf(point: Trial['before'], capacity: number): number {
 
 /** Takes the next step of a trial. */
 export function withStep(state: State, trial: Partial<Trial>, now: Measurement, s: Situation) {
-  const { point: before, showsCapacity } = now;
+  const [{ point: before, showsCapacity }, ready] = [now, now.point.replicas];
   const { peakRate: peak = 0, isConfirmed = false, startedAtMs: since = 0 } = trial;
-  const ready = before.replicas;
   // Earlier rates are outdated once tasks have helped, because requests can have become more expensive.
   const { limitRate = 0, provenRate = 0 } = isConfirmed && trial.before ? {} : state;
   const atLeast = Math.max(peak, limitRate, provenRate);
@@ -72,7 +77,10 @@ export function withStep(state: State, trial: Partial<Trial>, now: Measurement, 
   const known = showsCapacity && measured >= UNDERUSED * atLeast ? measured : limitRate;
   const capacity = known > 0 && needOf(before, known) > ready ? known : undefined;
   const growth = Math.min(GROWTH.max, Math.max(GROWTH.min, needOf(before, atLeast || 1) / ready));
-  const replicas = ceil(capacity ? needOf(before, capacity) : growth * ready);
+  // A small service shows its burst late and by few requests, so a single task would come too late.
+  const isSmall = before.waiting && demandOf(before) < 2 * FEW;
+  const least = isSmall && !isRecent(state.wokenAtMs, s) ? ready + 2 : 0;
+  const replicas = Math.max(least, ceil(capacity ? needOf(before, capacity) : growth * ready));
   // In a queue's first second, static files overtake the pages, which makes the tasks look quicker than they are.
   const isReliable = showsCapacity && (!before.waiting || trial.before !== undefined);
   const peakRate = Math.max(peak, isReliable ? before.rate / ready : 0);
@@ -81,6 +89,5 @@ export function withStep(state: State, trial: Partial<Trial>, now: Measurement, 
   // Idle time later corrects the capacity of cold tasks, unless they reject requests.
   const isCold = !state.reducedAtMs && (!trial.before || !!now.window?.rejected);
   const cause = isCold ? { isPeakUncertain: true } : !trial.before && { isConfirmed: true };
-  const flags = s.nowMs - state.changedAtMs < RECENT_MS && cause;
-  return { ...state, trial: { ...trial, ...step, ...flags } };
+  return { ...state, trial: { ...trial, ...step, ...(isRecent(state.changedAtMs, s) && cause) } };
 }

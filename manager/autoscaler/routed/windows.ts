@@ -16,6 +16,8 @@ export type RouteWindow = Readonly<{
   /** Mean numbers of requests in progress. Little's law bounds `busy`, so it omits WebSockets and abandoned requests. */
   concurrent: number;
   busy: number;
+  /** `busy` without the misses. It is set if those are a minority that delays nobody, such as long polls. */
+  quickBusy?: number;
   /** Number of measured responses, and their median latency. A WebSocket is measured when it opens. */
   timed: number;
   medianMs: number;
@@ -77,6 +79,5 @@ export function pointOf(window: RouteWindow, replicas = 1, waiting = 0): Operati
 }
 
 export const countIn = (rate: number, { lengthMs }: RouteWindow) => (rate * lengthMs) / 1000;
-
 /** Returns the relative error that chance can cause in a count. */
 export const noiseOf = (count: number) => 2 / Math.sqrt(Math.max(1, count));

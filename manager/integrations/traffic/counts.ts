@@ -87,6 +87,9 @@ function emptyAbandoned(): Abandoned {
   };
 }
 
+/** A cluster is `distance` times as slow as the limit, and at most the fraction `strays` is quicker by more than the factor `width`. */
+const CLUSTER = { distance: 2, width: 1.4, strays: 1 / 8 } as const;
+
 /** More requests than this cannot be in progress in one proxy. */
 const MAX_CONCURRENT = 10_000_000;
 
@@ -158,6 +161,11 @@ export function largestClientShare({ abandoned }: Pick<Counts, 'abandoned'>): nu
   return abandoned && total ? Math.max(...abandoned.clients) / total : 0;
 }
 
+/** Reports whether one client has abandoned most of the abandoned requests. */
+export function isOneClient(counts: Pick<Counts, 'abandoned'>): boolean {
+  return largestClientShare(counts) >= 0.7;
+}
+
 /** A client that leaves within this time has left early, which says nothing about the service. */
 export const EARLY_LEAVE_MS = 1_000;
 
@@ -215,4 +223,25 @@ export function responsesWithin(counts: Pick<Counts, 'latency'>, limitMs: number
     lowerMs = upperMs;
   }
   return sum;
+}
+
+/**
+ * Returns the total latency of the other responses, if those above `limitMs` are a minority of the pages and form a
+ * separate cluster, as long polls with a fixed timeout do. Requests that wait for each other would also have every latency
+ * between the limit and the cluster. `waits` is the histogram of `counts` with its abandoned requests.
+ */
+export function besideClusterMs(
+  { staticFiles, queuedMs }: Counts,
+  waits: Pick<Counts, 'latency'>,
+  limitMs: number,
+): number | undefined {
+  const [all, within] = [responsesOf(waits), responsesWithin(waits, limitMs)];
+  if (queuedMs > 0 || all - within >= within - staticFiles) return undefined;
+  const clusterMs = latencyQuantileMs(waits, (1 + within / all) / 2) ?? 0;
+  const edgeMs = clusterMs / CLUSTER.width;
+  const strays = responsesWithin(waits, edgeMs) - within;
+  if (clusterMs < CLUSTER.distance * limitMs || strays >= CLUSTER.strays * (all - within))
+    return undefined;
+  const isBelow = (bucket: number) => (LATENCY_BOUNDS_MS[bucket - 1] ?? 0) < edgeMs;
+  return totalLatencyMs({ latency: waits.latency.map((count, at) => (isBelow(at) ? count : 0)) });
 }

@@ -1,4 +1,4 @@
-import { msToNs } from '../../docker/units.ts';
+import { msToNs, nsToMs } from '../../docker/units.ts';
 import type {
   AutoscaleMetric,
   AutoscaleSpec,
@@ -187,4 +187,13 @@ const PER_TASK_KINDS = ['cpu', 'memory', 'network', 'pids', 'requests', 'connect
 /** Reports whether agents measure a metric for each task. */
 export function isMeasuredPerTask({ kind }: AutoscaleMetric): boolean {
   return kind !== undefined && PER_TASK_KINDS.includes(kind.$case);
+}
+
+/** A request that takes longer than `targetMs` is a miss. `percentile` is the fraction that must not miss. */
+export type MissRule = Readonly<{ targetMs?: number; percentile: number }>;
+
+export function missRuleOf({ kind }: AutoscaleMetric): MissRule {
+  if (kind?.$case !== 'latency') return { percentile: DEFAULT_LATENCY_PERCENTILE };
+  const { targetNs, percentile = DEFAULT_LATENCY_PERCENTILE } = kind.value;
+  return { targetMs: nsToMs(targetNs), percentile };
 }

@@ -8,6 +8,8 @@ const after = (ms: number, count: number) => {
   const bucket = LATENCY_BOUNDS_MS.findIndex((boundMs) => ms <= boundMs);
   return LATENCY_BOUNDS_MS.map((_, index) => (index === bucket ? count : 0));
 };
+const together = (...parts: number[][]) =>
+  LATENCY_BOUNDS_MS.map((_, index) => parts.reduce((sum, part) => sum + (part[index] ?? 0), 0));
 const SERVED = { requests: 10, latencyCounts: after(20, 10) };
 const MANY_CLIENTS = [2, 2, 2, 2, 2];
 
@@ -52,6 +54,21 @@ for (const [title, fields, expected] of [
     'open WebSockets do not make the tasks busy',
     { requests: 10, latencyCounts: after(1, 10), concurrent: 500 },
     { concurrent: 500, busy: 0.0055 },
+  ],
+  [
+    'long polls beside quick pages do not make the tasks busy',
+    { requests: 12, latencyCounts: together(after(1, 10), after(30_000, 2)) },
+    { quickBusy: 0.005 },
+  ],
+  [
+    'slow requests count if they delay others',
+    { requests: 13, latencyCounts: together(after(1, 10), after(900, 1), after(3_000, 2)) },
+    { quickBusy: undefined },
+  ],
+  [
+    'slow pages count beside static files',
+    { requests: 12, staticFiles: 10, latencyCounts: together(after(1, 10), after(3_000, 2)) },
+    { quickBusy: undefined },
   ],
   ['a fast 503 is a miss', { ...SERVED, errors: 4, rejected: 4 }, { answered: 6, missed: 0.4 }],
   ["a task's 429 is a miss", { ...SERVED, rejected: 4 }, { answered: 6, missed: 0.4 }],

@@ -3,14 +3,18 @@ import { Learner } from '../../../../manager/autoscaler/forecast/learner.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
 import { withInputs } from '../../../../manager/autoscaler/recorded-inputs.ts';
 import { truncateRecord } from '../../../../manager/autoscaler/records.ts';
-import { missRuleOf, routedInput } from '../../../../manager/autoscaler/routed/input.ts';
+import { routedInput } from '../../../../manager/autoscaler/routed/input.ts';
 import type { DecisionInput, TaskView } from '../../../../manager/autoscaler/types.ts';
 import { TrafficTable } from '../../../../manager/integrations/traffic/table.ts';
 import type { TrafficReader } from '../../../../manager/integrations/traffic/types.ts';
 import { signalOf } from '../../../../manager/model/services/scaling.ts';
 import type { LoadModel, ScaleRecord } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
-import { FAST_WINDOW_MS, METRIC_WINDOW_MS } from '../../../../shared/model/autoscale/autoscale.ts';
+import {
+  FAST_WINDOW_MS,
+  METRIC_WINDOW_MS,
+  missRuleOf,
+} from '../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings, type Settings } from '../../../../shared/model/autoscale/settings.ts';
 import { WrittenMemory } from '../../../support/written-memory.ts';
 import { SeededRandom } from '../../random.ts';

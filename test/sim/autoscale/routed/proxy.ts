@@ -152,6 +152,7 @@ export class ModelProxy {
       const times = request.kind === 'file' ? server.filesMs : server.latenciesMs;
       if (isTimed) times.push(nowMs - request.sentAtMs);
       const latencyMs = isTimed ? nowMs - request.queuedAtMs : undefined;
+      if (isTimed && request.kind === 'file') this.#tally.staticFiles += 1;
       if (request.kind === 'socket') this.#tally.time(latencyMs);
       else this.#tally.respond(outcome, latencyMs);
     }
@@ -260,6 +261,7 @@ export function isLongPoll({ sentAtMs, isRenewal }: Request, nowMs: number): boo
 class Tally {
   arrived = 0;
   busyMs = 0;
+  staticFiles = 0;
   limitedTicks = 0;
   saturatedTicks = 0;
   #requests = 0;
@@ -300,6 +302,7 @@ class Tally {
       rejected: this.#rejected,
       concurrent: this.busyMs / 1000,
       latencyCounts: this.#latencyCounts,
+      staticFiles: this.staticFiles,
       abandoned: this.#waitCounts.length > 0 ? abandoned : undefined,
       queue: this.limitedTicks > 0 ? { waiting, rejected: this.#shed, isSaturated } : undefined,
     };

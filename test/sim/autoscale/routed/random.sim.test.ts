@@ -39,6 +39,14 @@ const REGRESSIONS = [
   [20854, 'a client that abandons its requests does not hold a service at its maximum'],
   [20008, 'a bottleneck is not questioned by a step that cannot add a task'],
   [21145, 'long polls alone do not multiply the count'],
+  [308463, 'a trial of the queue ends if its responses take as long as long polls'],
+  [298356, "a proxy does not take another one's trial for a slow dependency"],
+  [307816, "the queue stops limiting when only one client's requests hang"],
+  [311177, 'long polls do not raise the count of a quiet site'],
+  [304930, 'a slow endpoint that delays nobody gets no tasks'],
+  [307006, 'traffic that begins later does not justify the tasks for a footprint'],
+  [327251, 'tasks that work at their capacity at the maximum are no bottleneck'],
+  [311449, 'a stored capacity rises to what the tasks have just served'],
 ] as const;
 
 for (const [seed, title] of sample(REGRESSIONS, 3)) {
