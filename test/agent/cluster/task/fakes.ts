@@ -50,7 +50,10 @@ type Life = {
 /** In-memory containers that exit when the test ends them or when they receive a signal in `diesOf`. */
 export class FakeRuntime
   implements
-    Pick<Runtime, 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait' | 'exec'>
+    Pick<
+      Runtime,
+      'prefetch' | 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait' | 'exec'
+    >
 {
   readonly lives = new Map<string, Life>();
   readonly log: string[] = [];
@@ -60,6 +63,10 @@ export class FakeRuntime
   failStart: Error | undefined;
   /** Exit codes of successive exec processes. Once the list is empty, they exit with 0. */
   execs: number[] = [];
+
+  prefetch(): void {
+    // The fake reads nothing from an image.
+  }
 
   put(container: Container): void {
     this.lives.set(container.config.id, { container, ended: Promise.withResolvers() });
