@@ -1,3 +1,4 @@
+// Checks a step, and either keeps it, takes another one or undoes it.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
 import { bottleneckAfter, isStarting, PROBE_INTERVAL_MS } from '../trial/machine.ts';
@@ -12,7 +13,8 @@ type Trying = State & Readonly<{ trial: Trial }>;
 
 /** Ends a step that has met the target or has caused errors. While its tasks start, a longer measurement replaces the first. */
 export function check(known: State, step: Trial, s: Situation): State {
-  const [{ ready, windows }, { before }] = [s, step];
+  const { ready, windows } = s;
+  const { before } = step;
   // If clients give up, a new task serves them only until its own backlog has grown. That moment shows its capacity.
   const { abandoned, rejected, medianMs, answered } = windows.fast;
   const isFull = rejected > RARE || (abandoned > RARE && medianMs > s.slowMs);
@@ -45,8 +47,10 @@ export function check(known: State, step: Trial, s: Situation): State {
 
 /** Decides between another step and undoing this one, which has added its tasks and has not met the target yet. */
 function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situation): State {
-  const [{ trial }, { point: after, window }, { ready, maxReplicas: max }] = [state, now, s];
+  const { trial } = state;
   const { before, peakRate } = trial;
+  const { point: after, window } = now;
+  const { ready, maxReplicas: max } = s;
   // Unless the load explains the misses, only a certain gain shows that the step has helped.
   const isCertain = gains(before, after, 2) || isFaster(before, after, 2);
   if (window && !isCertain && !isMet(window, s) && isLight(window, before.replicas, s))

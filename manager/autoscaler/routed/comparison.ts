@@ -1,3 +1,4 @@
+// Compares a service's results at two points.
 import type { OperatingPoint as Point } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ENOUGH, FEW, noiseOf, RARE } from './windows.ts';
 

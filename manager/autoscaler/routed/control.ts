@@ -1,3 +1,4 @@
+// One decision: checks a step, reviews a bottleneck or takes a first step, and returns the count.
 import type { Bottleneck, CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
 import { withReadyCount } from '../trial/machine.ts';

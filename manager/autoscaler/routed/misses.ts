@@ -1,3 +1,4 @@
+// Decides whether the traffic in a window misses the target.
 import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { falls, hasRareMisses } from './comparison.ts';
 import type { RouteWindow, Situation } from './windows.ts';

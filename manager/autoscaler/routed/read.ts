@@ -22,7 +22,8 @@ export function readRouted(
   { windows, isOneClient }: Extract<MetricInput, { kind: 'routed' }>,
   { rules, input, capacity, nowMs }: Question,
 ): Read {
-  const [{ kind }, { replicas, updating }] = [metric, input];
+  const { kind } = metric;
+  const { replicas, updating } = input;
   const isLatency = kind?.$case === 'latency';
   const rule = missRuleOf(metric);
   const name = metricName(metric);

@@ -1,3 +1,4 @@
+// The count while the target is met, and what is learned from that traffic.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil, proposeByTotal, toleranceOf } from '../ratio.ts';
 import { isUnreachable } from './misses.ts';
@@ -38,7 +39,8 @@ export function steadyCount(state: State, s: Situation): Sizing {
 
 /** Returns the lowest count that is justified while the capacity of a task is unknown. */
 function reduced(state: State, s: Situation): number {
-  const [window, { quickBusy, missed }] = [s.current, s.windows.long];
+  const window = s.current;
+  const { quickBusy, missed } = s.windows.long;
   const explored = Math.min(s.ready - 1, ceil(s.ready * EXPLORATION_STEP));
   const isSettled = windowsSince(s, state.changedAtMs).includes(s.windows.long);
   // Slow requests can occupy workers, which shows only once they delay others. Their tasks are therefore removed in steps.

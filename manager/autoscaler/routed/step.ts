@@ -1,3 +1,4 @@
+// Computes the count from the arrivals, the backlog and the capacity of a task.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { REPORT_DELAY_MS } from '../../integrations/traffic/table.ts';
 import { ceil } from '../ratio.ts';
@@ -67,7 +68,8 @@ export function needOf(point: Trial['before'], capacity: number): number {
 
 /** Takes the next step of a trial. */
 export function withStep(state: State, trial: Partial<Trial>, now: Measurement, s: Situation) {
-  const [{ point: before, showsCapacity }, ready] = [now, now.point.replicas];
+  const { point: before, showsCapacity } = now;
+  const ready = before.replicas;
   const { peakRate: peak = 0, isConfirmed = false, startedAtMs: since = 0 } = trial;
   // Earlier rates are outdated once tasks have helped, because requests can have become more expensive.
   const { limitRate = 0, provenRate = 0 } = isConfirmed && trial.before ? {} : state;
