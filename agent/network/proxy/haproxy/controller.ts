@@ -170,10 +170,21 @@ export class HaproxyController implements Haproxy {
         this.#run,
         servers.map(({ key }) => key),
       );
-      return servers.flatMap(({ key, ...task }) => {
+      // A task has a second server if the route's WebSockets have their own backend.
+      const sums = new Map<string, TaskCounters>();
+      for (const { key, ...task } of servers) {
         const found = counters.get(key);
-        return found === undefined ? [] : { ...task, ...found };
-      });
+        if (found === undefined) continue;
+        const id = `${task.taskId}/${task.route}`;
+        const { begun = 0, responses = 0, current = 0 } = sums.get(id) ?? {};
+        sums.set(id, {
+          ...task,
+          begun: begun + found.begun,
+          responses: responses + found.responses,
+          current: current + found.current,
+        });
+      }
+      return [...sums.values()];
     });
   }
 

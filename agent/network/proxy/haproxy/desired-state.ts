@@ -66,13 +66,13 @@ export class DesiredState {
   }
 
   useOf(backend: string): BackendUse | undefined {
-    const [serviceId = '', route, canary] = this.tables.of('owners').get(backend)?.split('/') ?? [];
+    const [serviceId = '', route, group] = this.tables.of('owners').get(backend)?.split('/') ?? [];
     const plan = this.#plans.get(serviceId)?.find((each) => each.route.name === route);
     return (
       plan && {
         serviceId,
         route: plan.route.name,
-        canary: canary !== undefined || plan.isAllCanary,
+        canary: group === 'canary' || plan.isAllCanary,
         isHolding: plan.isHolding,
       }
     );

@@ -116,6 +116,7 @@ export class Meter {
     const timed = this.#readLatencies(activity);
     const inProgress = new Map<string, number>();
     const busy: string[] = [];
+    const measured = new Set<RouteSample>();
     for (const [backend, now] of parseStats(outputs.join('\n'))) {
       const before = this.#counters.get(backend);
       this.#counters.set(backend, now);
@@ -148,7 +149,9 @@ export class Meter {
         increase(before?.clientErrors, now.clientErrors);
       if (inconclusive > 0 && requests > 0)
         sample.inconclusive = (sample.inconclusive ?? 0) + inconclusive;
-      sample.concurrent = concurrent;
+      // A route's WebSockets can have a second backend. An earlier reading of the same sample is outdated.
+      sample.concurrent = concurrent + (measured.has(sample) ? sample.concurrent : 0);
+      measured.add(sample);
       if (unanswered > 0 && current > 0) sample.unanswered = (sample.unanswered ?? 0) + unanswered;
     }
     this.#inProgress = inProgress;

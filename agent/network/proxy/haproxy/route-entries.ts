@@ -70,20 +70,27 @@ export function planRoute(
   const isHolding = hold && servers.length === 0 && !route.redirectTo;
 
   const owner = `${serviceId}/${route.name}`;
-  const owners = isSplit ? [owner, `${owner}/canary`] : [owner];
+  const groups = isSplit ? [owner, `${owner}/canary`] : [owner];
+  const separates = separatesWebSockets(route, queuesByDefault);
+  const owners = separates ? [...groups, ...groups.map(webSocketOwner)] : groups;
   const entries = owners.map((each): Entry => ['owners', acquire(each), each]);
   const backend = acquire(owner);
   const canaryBackend = isSplit ? acquire(`${owner}/canary`) : '';
   const limit = baseLimitOf(route, queuesByDefault);
-  if (limit !== undefined) {
-    for (const each of owners) entries.push(['queues', acquire(each), `${limit}`]);
+  for (const each of groups) {
+    if (limit !== undefined) entries.push(['queues', acquire(each), `${limit}`]);
+    if (separates) entries.push(['websockets', acquire(each), acquire(webSocketOwner(each))]);
   }
   const taskIds = new Map<string, string>();
   for (const { taskId, name, target, isCanary } of servers) {
-    const key = `${isSplit && isCanary ? canaryBackend : backend}/${name}`;
-    entries.push(['servers', key, target]);
-    taskIds.set(key, taskId);
-    if (isSplit && isCanary && route.sticky) entries.push(['canaries', key, '1']);
+    const group = isSplit && isCanary ? `${owner}/canary` : owner;
+    // The main backend's server releases the held requests, so it is added last.
+    for (const each of separates ? [webSocketOwner(group), group] : [group]) {
+      const key = `${acquire(each)}/${name}`;
+      entries.push(['servers', key, target]);
+      taskIds.set(key, taskId);
+      if (isSplit && isCanary && route.sticky) entries.push(['canaries', key, '1']);
+    }
   }
 
   const options = encodeOptions(route, { owner, routes, digest });
@@ -139,6 +146,17 @@ function baseLimitOf({ queue, redirectTo }: HttpRoute, isDefault = false): numbe
   if (redirectTo || queue === 'false' || (queue === '' && !isDefault)) return undefined;
   return Number(queue) || NO_LIMIT;
 }
+
+/**
+ * Reports whether the route's WebSockets have their own backend. In a shared one, they count as connections, so a new task
+ * would receive every request. A fixed limit includes WebSockets, and a sticky route needs them to balance its clients.
+ */
+export function separatesWebSockets(route: HttpRoute, queuesByDefault?: boolean): boolean {
+  const isLearned = baseLimitOf(route, queuesByDefault) === NO_LIMIT;
+  return isLearned && route.protocol !== 'h2c' && !route.sticky;
+}
+
+export const webSocketOwner = (owner: string) => `${owner}/websockets`;
 
 type Fields = { [F in Field]?: string | number | undefined };
 

@@ -12,7 +12,7 @@ import { queueScript } from './queue-rules.ts';
 import { BAD_GATEWAY, GATEWAY_TIMEOUT, RESPONSE_SCRIPT } from './response-rules.ts';
 import { routingRules } from './routing-rules.ts';
 import { FORWARDED_CLIENT_RULE, field, flagList, found, reply } from './rule-syntax.ts';
-import { canaryRules } from './task-rules.ts';
+import { canaryRules, webSocketRule } from './task-rules.ts';
 
 export type Frontend = 'http' | 'https' | 'relay' | 'internal';
 
@@ -26,6 +26,7 @@ export const ERROR_PAGES = [
 export function frontendRules(frontend: Frontend, layout: Layout): string[] {
   const isStale = found('var(txn.stale)');
   const isChanged = found('var(txn.changed)');
+  const isPlain = `{ var(txn.flags) -m str ${flagList([])} ${flagList(['redirect'])} }`;
   const isInternal = frontend === 'internal';
   const relay = isInternal ? 'relay-internal' : 'relay';
   return [
@@ -39,7 +40,8 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     `http-request set-var(txn.flags) ${field('flags')}`,
     ...optionRules('prepare', layout),
     ...optionRules('redirect', layout),
-    `http-request allow if { var(txn.flags) -m str ${flagList([])} ${flagList(['redirect'])} }`,
+    webSocketRule(layout, isPlain),
+    `http-request allow if ${isPlain}`,
     ...(isInternal ? [] : [FORWARDED_CLIENT_RULE]),
     `http-request set-var(txn.owner) var(txn.backend),map(${layout.map('owners')})`,
     ...optionRules('guard', layout),
@@ -50,6 +52,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     ...canaryRules(layout),
     'http-request set-var(txn.stale) bool(1) if { stopping }',
     `http-request allow if ${isStale}`,
+    webSocketRule(layout),
     // The successor would apply its rules to the changed request, so the request is no longer relayed.
     'http-request set-var(txn.changed) bool(1)',
     ...optionRules('request', layout),

@@ -4,6 +4,7 @@ import { allowListEntries, allowListId } from './allow-rules.ts';
 import type { BackendPool, BackendRequest } from './backend-pool.ts';
 import type { Digest } from './effect.ts';
 import { usersOf } from './login-rules.ts';
+import { separatesWebSockets, webSocketOwner } from './route-entries.ts';
 import type { DesiredTables, Entry } from './tables.ts';
 
 /** The parts of a worker that only a reload extends. */
@@ -179,9 +180,13 @@ export class Staging {
 }
 
 /** Returns the backends that the service's routes can acquire. */
-function backendsOf(id: string, { routes: { routes, canary } }: ProxiedService): BackendRequest[] {
-  const suffixes = canary ? ['', '/canary'] : [''];
-  return routes.flatMap(({ name, compress }) =>
-    suffixes.map((suffix) => ({ owner: `${id}/${name}${suffix}`, compresses: compress })),
-  );
+function backendsOf(id: string, service: ProxiedService): BackendRequest[] {
+  const { routes, canary, queuesByDefault } = service.routes;
+  return routes.flatMap((route) => {
+    const owners = (canary ? ['', '/canary'] : ['']).map(
+      (suffix) => `${id}/${route.name}${suffix}`,
+    );
+    if (separatesWebSockets(route, queuesByDefault)) owners.push(...owners.map(webSocketOwner));
+    return owners.map((owner) => ({ owner, compresses: route.compress }));
+  });
 }

@@ -11,6 +11,7 @@ export const MAPS = [
   'http2',
   'owners',
   'queues',
+  'websockets',
   'allowed',
   'texts',
   'origins',

@@ -22,6 +22,10 @@ function cookieRules(): string[] {
   ];
 }
 
+/** Moves a WebSocket to its own backend, if the chosen backend has one. */
+export const webSocketRule = (layout: Layout, condition = '') =>
+  `http-request set-var(txn.backend) var(txn.backend),map(${layout.map('websockets')}) if { req.hdr(upgrade) -i websocket }${condition && ` ${condition}`}`;
+
 /** Chooses between the canary and the other tasks. */
 export function canaryRules(layout: Layout): string[] {
   const task = found('var(txn.task)');

@@ -36,6 +36,8 @@ export type Request = {
 
 type Server = {
   readonly replica: Replica;
+  /** WebSockets, which `active` omits if the route has a queue. */
+  sockets: number;
   limit: number;
   active: number;
   sent: number;
@@ -95,7 +97,12 @@ export class ModelProxy {
     const { nowMs } = this.#deps.timeline;
     if (this.#servers.length === 0) for (const held of this.#oldest) held.queuedAtMs = nowMs;
     const times = { latenciesMs: [], filesMs: [], abandonedMs: [] };
-    this.#servers.push({ replica, limit, active: 0, sent: 0, responses: 0, ...times });
+    this.#servers.push({ replica, limit, sockets: 0, active: 0, sent: 0, responses: 0, ...times });
+    for (const held of this.#oldest.slice(this.#head)) {
+      if (!this.#isSeparate(held) || held.isEnded || held.server) continue;
+      this.waiting -= 1;
+      this.#send(held, this.#fewestSockets());
+    }
     this.#dispatch();
   }
 
@@ -106,8 +113,13 @@ export class ModelProxy {
   arrive(request: Request): void {
     const { timeline, random, onEnded } = this.#deps;
     const policy = this.#servers.length > 0 ? this.#policy : undefined;
-    this.#arrived += 1;
     this.#tally.arrived += 1;
+    if (this.#isSeparate(request) && this.#servers.length > 0) {
+      this.current += 1;
+      this.#send(request, this.#fewestSockets());
+      return;
+    }
+    this.#arrived += 1;
     this.#activeAtMs = timeline.nowMs;
     const canShed = policy !== undefined && !request.isRenewal;
     if (canShed && random.next() < policy.rejectedShare) {
@@ -148,9 +160,11 @@ export class ModelProxy {
       else this.#tally.respond(outcome, undefined);
     } else if (server !== undefined) {
       const isTimed = this.#responses++ % this.sampling === 0;
-      server.responses += 1;
-      const times = request.kind === 'file' ? server.filesMs : server.latenciesMs;
-      if (isTimed) times.push(nowMs - request.sentAtMs);
+      if (!this.#isSeparate(request)) {
+        server.responses += 1;
+        const times = request.kind === 'file' ? server.filesMs : server.latenciesMs;
+        if (isTimed) times.push(nowMs - request.sentAtMs);
+      }
       const latencyMs = isTimed ? nowMs - request.queuedAtMs : undefined;
       if (isTimed && request.kind === 'file') this.#tally.staticFiles += 1;
       if (request.kind === 'socket') this.#tally.time(latencyMs);
@@ -161,10 +175,11 @@ export class ModelProxy {
   }
 
   /** Frees a request's slot, although the task can still be working on it. */
-  release({ server }: Request): void {
+  release(request: Request): void {
+    const { server } = request;
     this.current -= 1;
     if (server === undefined) return;
-    server.active -= 1;
+    server[this.#isSeparate(request) ? 'sockets' : 'active'] -= 1;
     server.replica.inProgress -= 1;
     this.#dispatch();
   }
@@ -219,7 +234,7 @@ export class ModelProxy {
       if (server === undefined) return;
       let next: Request | undefined;
       do next = this.#renewals.shift() ?? this.#newest.pop() ?? this.#oldest[this.#head++];
-      while (next?.isEnded);
+      while (next?.isEnded || next?.server);
       if (next === undefined) throw new Error('the queue has lost a request');
       this.waiting -= 1;
       this.#send(next, server);
@@ -230,10 +245,22 @@ export class ModelProxy {
   #send(request: Request, server: Server): void {
     request.server = server;
     request.sentAtMs = this.#deps.timeline.nowMs;
-    server.active += 1;
-    server.sent += 1;
+    if (this.#isSeparate(request)) server.sockets += 1;
+    else {
+      server.active += 1;
+      server.sent += 1;
+    }
     server.replica.inProgress += 1;
     this.#deps.send(request, server.replica);
+  }
+
+  /** On a route with a queue, WebSockets have their own backend, which has no limits. */
+  #isSeparate({ kind }: Request): boolean {
+    return kind === 'socket' && this.#queue !== undefined;
+  }
+
+  #fewestSockets(): Server {
+    return this.#servers.reduce((best, each) => (each.sockets < best.sockets ? each : best));
   }
 
   /** Servers with the same number of connections take turns. */

@@ -31,7 +31,7 @@ import { LATENCY_BOUNDS_MS } from '../../../../../shared/model/http/latency.ts';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { until } from '../../../../support/until.ts';
-import { echoOf, fixture, SECRET_HASH } from './fixture.ts';
+import { echoes, echoOf, fixture, openWebSocket, SECRET_HASH } from './fixture.ts';
 import { totalsOf } from './totals.ts';
 import { routeOf, serviceOf, updateOf } from './updates.ts';
 
@@ -430,6 +430,47 @@ for (const version of HAPROXY_VERSIONS) {
     t.is((await real.proxy.sample()).routes[0]?.queue, undefined);
     t.deepEqual(real.warnings, []);
   });
+
+  for (const [kind, options] of [
+    ['plain', {}],
+    ['held', { timeoutMs: 30_000 }],
+  ] as const) {
+    test(`${version}: WebSockets of a ${kind} route do not send every request to a new task`, async (t) => {
+      const { real, port } = await fixture(t, binary);
+      const deploy = (tasks: number[], queue = 'true') => {
+        const routes = [routeOf('a.test', port, { queue, ...options })];
+        const a = serviceOf(routes, tasks, { hold: kind === 'held' });
+        return real.proxy.apply(updateOf({ a }, { complete: true }));
+      };
+      const inProgress = async () =>
+        (await real.proxy.taskCounters(['a'])).map(({ taskId, current }) => [taskId, current]);
+      const open = () => Promise.all([1, 2, 3].map(() => openWebSocket(real, 'a.test')));
+      await deploy(kind === 'held' ? [] : [1]);
+      const opening = open();
+      if (kind === 'held')
+        await until('held requests', async () => (await real.proxy.heldRequests())[0]?.total >= 3);
+      await deploy([1]);
+      const sockets = await opening;
+      await deploy([1, 2]);
+      const tasks = new Set<number>();
+      for (let count = 0; count < 6; count++) tasks.add(echoOf(await real.send('a.test')).task);
+      t.is(tasks.size, 2);
+
+      sockets.push(...(await open()));
+      t.deepEqual(await inProgress(), [
+        ['t1', 3],
+        ['t2', 3],
+      ]);
+      await real.proxy.sample();
+      await real.send('a.test');
+      const { routes } = await real.proxy.sample();
+      t.like(routes, [{ serviceId: 'a', canary: false, concurrent: 6, requests: 1 }]);
+      await deploy([1, 2], 'false');
+      sockets.push(...(await open()));
+      t.true((await Promise.all(sockets.map(echoes))).every(Boolean));
+      t.deepEqual(real.warnings, []);
+    });
+  }
 
   test(`${version}: authentication requests wait in the queue of their h2c target`, async (t) => {
     const { real, port } = await fixture(t, binary);
