@@ -102,7 +102,8 @@ export class Episode {
       return { slots: PROBE_SLOTS };
     }
     // The usual latency can be beyond the clients' patience, if it has risen gradually.
-    return isAtPatience && patience / 2 < usual.budget ? { budget: patience / 2 } : undefined;
+    const budget = patience / 2;
+    return isAtPatience && budget < BUDGET_FACTOR * usual.latency ? { budget } : undefined;
   }
 
   /** Returns a trial's slots. Once the tasks are full, the limits begin again, with the trial's budget if it has helped. */
