@@ -3,7 +3,15 @@ import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autosc
 import { ceil } from '../ratio.ts';
 import { bottleneckAfter, isStarting, PROBE_INTERVAL_MS } from '../trial/machine.ts';
 import type { Trial, Useless } from '../trial/objective.ts';
-import { demandOf, failsMore, gains, hasMoreDemand, isFaster, servesLess } from './comparison.ts';
+import {
+  demandOf,
+  failsMore,
+  falls,
+  gains,
+  hasMoreDemand,
+  isFaster,
+  servesLess,
+} from './comparison.ts';
 import { isConclusive, isFlood, isMet, isMissed, isTelling, isUnreachable } from './misses.ts';
 import { GROWTH, isLight, type Measurement, measure, needOf, UNDERUSED, withStep } from './step.ts';
 import type { Situation } from './windows.ts';
@@ -51,9 +59,9 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   const { before, peakRate } = trial;
   const { point: after, window } = now;
   const { ready, maxReplicas: max } = s;
-  // Unless the load explains the misses, only a certain gain shows that the step has helped.
-  const isCertain = gains(before, after, 2) || isFaster(before, after, 2);
-  if (window && !isCertain && !isMet(window, s) && isLight(window, before.replicas, s))
+  // Unless the load explains the misses, the step has helped only if they have become fewer.
+  const isUnexplained = window && !isMet(window, s) && isLight(window, before.replicas, s);
+  if (isUnexplained && !falls('missed', before, after))
     return isFinal ? undone(state, { after, replicas: before.replicas }, s) : state;
   const hasGained = gains(before, after);
   const next = withStep(state, { ...trial, isConfirmed: trial.isConfirmed || hasGained }, now, s);

@@ -6,7 +6,7 @@ import { check } from './check.ts';
 import { demandOf, hasOtherDemand, hasRareMisses, servesLess } from './comparison.ts';
 import { isConclusive, isFlood, isMet, isMissed, isSilent, isUnanswered } from './misses.ts';
 import { learn, type Sizing, steadyCount } from './steady.ts';
-import { isBurst, measure, withStep } from './step.ts';
+import { isBurst, measure, usualLoad, withStep } from './step.ts';
 import { ENOUGH, pointOf, type Situation, UTILIZATION, windowsSince } from './windows.ts';
 
 /** Returns the next state and the proposal of a latency or concurrency metric. */
@@ -29,10 +29,18 @@ export function control(known: State, s: Situation): Sizing {
     return { ...sizing, replicas: Math.max(trial.replicas, replicas, sizing.replicas) };
   }
   // The count that a bottleneck allows follows the demand, and beside a flood the requests of the other visitors.
-  const oneTask = Math.max(state.limitRate, state.provenRate, bottleneck?.peakRate ?? 0);
+  const oneTask = Math.max(
+    state.limitRate,
+    state.provenRate,
+    bottleneck?.peakRate ?? 0,
+    1000 / Math.max(1000, s.slowMs),
+  );
   const perTask = bottleneck?.after ? demandOf(bottleneck.after) / bottleneck.replicas : 0;
   const credited = current.timed >= ENOUGH && current.medianMs <= s.slowMs ? oneTask : oneTask / 2;
-  const highest = Math.min(bottleneck?.replicas ?? 1, isFlood(s) ? 2 * current.busy : Infinity);
+  const highest = Math.min(
+    bottleneck?.replicas ?? 1,
+    isFlood(s) ? Math.min(2 * current.busy, 3 * usualLoad(current, s)) : Infinity,
+  );
   const allowed = Math.min(highest, current.arrivals / UTILIZATION / Math.max(perTask, credited));
   const sizing = bottleneck ? { replicas: ceil(allowed || 1), state } : steadyCount(state, s);
   // While requests get no response, nothing shows that fewer tasks would do. The long polls that remain at night, and

@@ -4,6 +4,7 @@ import { REPORT_DELAY_MS } from '../../integrations/traffic/table.ts';
 import { ceil } from '../ratio.ts';
 import type { Trial } from '../trial/objective.ts';
 import { demandOf, hasMoreDemand } from './comparison.ts';
+import { isFlood } from './misses.ts';
 import type { RouteWindow, Situation } from './windows.ts';
 import { FEW, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
 
@@ -27,7 +28,8 @@ export function measure(window: RouteWindow | undefined, sinceMs: number, s: Sit
   // Quick responses to only a part of the arrivals are those before a hang.
   const isLoaded = medianMs > s.slowMs || rejected > 0 || answered > UTILIZATION * arrivals;
   const isWorking = !s.windows.queue && !quickBusy && isLoaded && lost - rejected < 1 - UTILIZATION;
-  return { point, window, showsCapacity: (isSaturated || isWorking) && point.responses >= FEW };
+  const isFull = isSaturated || (isWorking && !isLight(window, s.ready, s));
+  return { point, window, showsCapacity: isFull && point.responses >= FEW };
 }
 
 /** Measures by the proxies' newest samples, which show a burst three seconds before the windows do. */
@@ -53,12 +55,15 @@ export function isBurst(point: Trial['before'], s: Situation): boolean {
   return (isFull || !!queue) && hasMoreDemand(point, newest ?? pointOf(short));
 }
 
-/** Reports whether the usual request is quick or a long poll, and `replicas` tasks have time for it. A static file counts as 50 ms. */
-export function isLight(window: RouteWindow, replicas: number, s: Situation): boolean {
+/** Returns the number of tasks that the usual request keeps busy, if it is quick or a long poll. A static file counts as 50 ms. */
+export function usualLoad(window: RouteWindow, s: Situation): number {
   const usualMs = (window.medianMs || Infinity) < 10_000 ? Math.max(50, window.medianMs) : s.slowMs;
   const isCalm = !s.windows.queue && window.rejected <= s.missBudget && usualMs <= s.slowMs;
-  return isCalm && (window.arrivals * usualMs) / 1000 < UTILIZATION * replicas;
+  return isCalm ? ((isFlood(s) ? window.answered : window.arrivals) * usualMs) / 1000 : Infinity;
 }
+
+export const isLight = (window: RouteWindow, replicas: number, s: Situation) =>
+  usualLoad(window, s) < UTILIZATION * replicas;
 
 /** Returns the number of tasks that the arrivals and the backlog need, if each can serve `capacity` requests per second. */
 export function needOf(point: Trial['before'], capacity: number): number {
