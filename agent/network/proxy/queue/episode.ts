@@ -80,9 +80,9 @@ export class Episode {
     // The surge consists of long polls, or of pages that are slow at any load.
     const wait = UNCONFIRMED_S[traffic.arrived > 2 * usual.rate + FEW ? 'inSurge' : 'afterSurge'];
     if (!this.#isConfirmed && this.#age > Math.max(usual.budget, wait)) return { pause: RELEASE_S };
-    // The abandoned requests wait for something else than the tasks' capacity, and only block the others.
+    // The abandoned requests wait for something else than the tasks' capacity, and only block the others. Many tasks on a saturated host serve some slow pages too.
     const { weight, latency, patience, givenUp, excused } = this.#sinceFailing;
-    const isQuick = weight > 1 && (patience === 0 || latency < patience / 2);
+    const isQuick = weight > 1 && latency < (patience || Infinity) / (tick.tasks > FEW ? 4 : 2);
     // A few responses also occur in a collapse, but those are not far quicker, and do not overtake the abandoned requests.
     const share = latency < patience / 6 ? 1 / 20 : 1;
     const areOthersServed = isQuick && (weight > share * givenUp || excused >= givenUp / 5);
