@@ -24,7 +24,7 @@ import {
 } from './saturation.ts';
 import { computeTarget, type ReplicaTarget } from './target.ts';
 import { capacityMemory, withFinding } from './trial/outcome.ts';
-import type { Decide, Decision, DecisionInput } from './types.ts';
+import type { Decide, Decision, DecisionInput, Read } from './types.ts';
 
 /**
  * Computes a service's replica count and the reason for it. The algorithm follows the Kubernetes HPA v2 above zero
@@ -67,7 +67,8 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   else if (hasNewCpu && grows) unlimited = withTaskOnIdleNode(unlimited, replicas);
   const wanted = withImbalance(withinRoom(unlimited, input, limits), imbalance, replicas);
   const manual = manualScale(rules.mode, known, input, nowMs);
-  const hold = holdOf(rules.mode, wanted, manual, input, nowMs);
+  const hold =
+    holdOf(rules.mode, wanted, manual, input, nowMs) ?? blindHold(wanted, reads, replicas);
   const changes = hold === undefined && wanted.to !== replicas;
   const result = changes ? wanted.to : replicas;
   const recommended = wanted.recommended;
@@ -155,6 +156,8 @@ function manualScale(
   return { sinceMs: since ? known.handSinceMs : nowMs, from: setReplicas };
 }
 
+type Hold = Readonly<{ reason: ScaleReason; message: string }>;
+
 /** Returns the reason not to apply the desired count yet, or undefined if it can be applied. */
 function holdOf(
   mode: string,
@@ -162,7 +165,7 @@ function holdOf(
   manual: ManualScale | undefined,
   { replicas, updating, tasks: views }: DecisionInput,
   nowMs: number,
-): { reason: ScaleReason; message: string } | undefined {
+): Hold | undefined {
   if (manual !== undefined && nowMs - manual.sinceMs < MANUAL_SCALE_HOLD_MS) {
     const would = to === replicas ? '' : `; otherwise ${message}`;
     const until = formatTime(manual.sinceMs + MANUAL_SCALE_HOLD_MS);
@@ -188,4 +191,15 @@ function holdOf(
     return { reason, message: `recommendation only: ${message}` };
   }
   return undefined;
+}
+
+/** Postpones a scale-down while requests get no response. A lower maximum still applies. */
+function blindHold(
+  { to, reason, message }: ReplicaTarget,
+  reads: readonly Read[],
+  replicas: number,
+): Hold | undefined {
+  if (to >= replicas || reason === 'above-max' || !reads.some(({ isBlind }) => isBlind))
+    return undefined;
+  return { reason, message: `held while requests get no response: ${message}` };
 }

@@ -6,8 +6,9 @@ import type { Imbalance } from './imbalance.ts';
 import type { Limits } from './limits.ts';
 import { targetPhrase } from './messages.ts';
 import type { ScaleReason } from './reasons.ts';
+import { countIn, FEW } from './routed/windows.ts';
 import type { ReplicaTarget } from './target.ts';
-import type { DecisionInput, Read } from './types.ts';
+import type { DecisionInput, MetricInput, Read } from './types.ts';
 
 /** An overload or a shortage ends when it has not been observed for this long, because measurements vary around a target. */
 export const END_AFTER_MS = 15_000;
@@ -48,7 +49,17 @@ function isFromOneClient(known: ScaleMemory, { input, reads }: Outcome): boolean
   // The tasks that the client has caused can be pending for the whole scale-down window.
   const isPending =
     known.isOneClient && (known.shortage || input.tasks.some(({ phase }) => phase !== 'ready'));
-  return Boolean(isPending) && !reads.some(({ isMissed }) => isMissed);
+  const hasOtherCause = reads.some(
+    ({ isMissed }, at) => isMissed && !hasFewMisses(input.metrics[at]),
+  );
+  return Boolean(isPending) && !hasOtherCause;
+}
+
+/** A few misses can be the client's last ones, or the first that a new leader has seen. */
+function hasFewMisses(metric: MetricInput | undefined): boolean {
+  if (metric?.kind !== 'routed' || metric.windows === undefined) return false;
+  const { long, queue } = metric.windows;
+  return queue === undefined && countIn(long.missed * long.rate, long) < 2 * FEW;
 }
 
 function overloadOf(

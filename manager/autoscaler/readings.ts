@@ -1,9 +1,5 @@
 import { nsToMs } from '../../shared/docker/units.ts';
-import type {
-  AutoscaleMetric,
-  MetricReading,
-  ScaleMemory,
-} from '../../shared/gen/shoal/v1/autoscale.ts';
+import type { AutoscaleMetric, ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 import {
   type FilledAutoscaleSpec,
   metricName,
@@ -23,6 +19,7 @@ import { readRouted } from './routed/read.ts';
 import { withoutStartupCost } from './startup.ts';
 import { withTrial } from './trial/load.ts';
 import type { DecisionInput, MetricInput, Read, TaskView, Windowed } from './types.ts';
+import { NO_SAMPLES, unmeasuredRead } from './unmeasured.ts';
 
 export type { Read };
 
@@ -131,7 +128,7 @@ function ruleOf(metric: AutoscaleMetric, { request }: DecisionInput): Rule {
       return byTask(kind.value.perReplica, '/s', true);
     case 'concurrency':
     case 'latency':
-      return { kind: 'broken', target: 0, error: 'no samples from the proxies' };
+      return { kind: 'broken', target: 0, error: NO_SAMPLES };
     default: {
       const { perReplica = 0, activation = 0 } = kind.value.target ?? {};
       return { kind: 'value', target: perReplica, activation, isJobQueue: isJobQueue(metric) };
@@ -205,9 +202,10 @@ function readTasks(
   if (seen.counted === 0) {
     const error =
       seen.missing > 0 ? `no samples from ${tasks(seen.missing)}` : noneReady(input.tasks);
+    const empty = unmeasured(name, rule, error);
     return {
-      ...unmeasured(name, rule, error),
-      reading: { ...emptyReading(name, rule.target), counted, missing, notReady, error },
+      ...empty,
+      reading: { ...empty.reading, counted, missing, notReady },
       // Without a ready task there is no traffic to measure, and waiting clients are reported separately as held
       // connections (`knocks`). Treat the service as idle. Otherwise a task that cannot start would be retried forever
       // for a client that has left.
@@ -300,19 +298,10 @@ function failed(name: string, rule: Rule, error: string, fallback: number | unde
 
 function unmeasured(name: string, rule: Rule, error: string): Read {
   return {
-    reading: { ...emptyReading(name, rule.target), error },
+    ...unmeasuredRead(name, rule.target, error),
     unit: rule.kind === 'tasks' ? rule.unit : '',
-    state: 'unmeasured',
-    stable: undefined,
-    fast: undefined,
-    active: undefined,
     indicatesActivity: rule.kind === 'value' || (rule.kind === 'tasks' && rule.indicatesActivity),
-    fallback: undefined,
   };
-}
-
-function emptyReading(name: string, target: number): MetricReading {
-  return { name, target, counted: 0, missing: 0, notReady: 0, error: '' };
 }
 
 function fallbackOf(rules: FilledAutoscaleSpec, failures: number): number | undefined {

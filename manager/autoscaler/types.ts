@@ -132,6 +132,8 @@ export type Read = Readonly<{
   isMissed?: boolean;
   /** For a routed metric, true if more requests fail than the target allows. */
   isFailing?: boolean;
+  /** For a routed metric, true while requests arrive and get no response. */
+  isBlind?: boolean | undefined;
   /** True if the proposal follows from a task's measured capacity or a count of jobs, so that the default rate policies do not limit it. */
   isCalculated?: boolean;
   /** For CPU, the tasks' loads without the cost of their start-up, and the number of tasks that have such a cost. */

@@ -1,21 +1,13 @@
 // Checks a step, and either keeps it, takes another one or undoes it.
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil } from '../ratio.ts';
-import { bottleneckAfter, isStarting, PROBE_INTERVAL_MS } from '../trial/machine.ts';
+import { bottleneckAfter, isStarting } from '../trial/machine.ts';
 import type { Trial, Useless } from '../trial/objective.ts';
-import {
-  demandOf,
-  failsMore,
-  falls,
-  gains,
-  hasMoreDemand,
-  isFaster,
-  servesLess,
-} from './comparison.ts';
-import { isConclusive, isFlood, isMet, isMissed, isTelling, isUnreachable } from './misses.ts';
-import { GROWTH, isLight, type Measurement, measure, needOf, UNDERUSED, withStep } from './step.ts';
-import type { Situation } from './windows.ts';
-import { countIn, ENOUGH, FEW, MEMORY_MS, pointOf, RARE, windowsSince } from './windows.ts';
+import { failsMore, falls, gains, hasMoreDemand, isFaster, servesLess } from './comparison.ts';
+import { isConclusive, isMet, isMissed, isTelling, isUnanswered, isUnreachable } from './misses.ts';
+import { GROWTH, measure, needOf, UNDERUSED, usualNeed, withStep } from './step.ts';
+import type { Measurement, Situation } from './windows.ts';
+import { ENOUGH, MEMORY_MS, pointOf, windowsSince } from './windows.ts';
 
 type Trying = State & Readonly<{ trial: Trial }>;
 
@@ -23,11 +15,7 @@ type Trying = State & Readonly<{ trial: Trial }>;
 export function check(known: State, step: Trial, s: Situation): State {
   const { ready, windows } = s;
   const { before } = step;
-  // If clients give up, a new task serves them only until its own backlog has grown. That moment shows its capacity.
-  const { abandoned, rejected, medianMs, answered } = windows.fast;
-  const isFull = rejected > RARE || (abandoned > RARE && medianMs > s.slowMs);
-  const peakRate = Math.max(step.peakRate, isFull ? answered / ready : 0);
-  const trial = { ...step, peakRate, hasRejected: step.hasRejected || rejected > 0 };
+  const trial = { ...step, hasRejected: step.hasRejected || windows.fast.rejected > 0 };
   const state = { ...known, trial };
   // Rare misses and few responses need the long window, but a hang does not.
   const usual = windows.stable.timed > 0 ? s.current : windows.stable;
@@ -39,15 +27,12 @@ export function check(known: State, step: Trial, s: Situation): State {
   if (now === undefined || (hasAdded && isStarting(state, trial, s))) return state;
   if (hasAdded && !s.updating && failsMore(before, now.point))
     return undone(state, { after: now.point, replicas: before.replicas, isHarmful: true }, s);
-  const sample = fresh.find((each) => isConclusive(each, before, s));
+  const sample = fresh.find((each) => isConclusive(each, before));
   const isComplete = window?.lengthMs === longest.lengthMs;
   const isOver = (hasAdded || isComplete || before.missed === undefined) && !windows.queue;
   if (sample && isOver && isMet(sample, s, gains(before, now.point) ? ready : before.replicas))
     return succeeded(state, pointOf(sample, ready), s);
-  const isPointless = isComplete && window?.quickBusy !== undefined && isUnreachable(s, window);
-  if (!hasAdded && isPointless) return { ...known, trial: undefined, bottleneck: undefined };
-  const isReliable = window && countIn(window.arrivals, window) >= FEW && isTelling(window, s);
-  if (!hasAdded) return (isReliable ?? now.showsCapacity) ? withStep(state, trial, now, s) : state;
+  if (!hasAdded) return now.showsCapacity ? withStep(state, trial, now, s) : state;
   // Tasks are declared useless only after their warm-up.
   const isWarm = windowsSince(s, state.changedAtMs + s.warmupMs).includes(longest);
   return evaluate(state, now, isComplete && isWarm, s);
@@ -60,14 +45,14 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   const { point: after, window } = now;
   const { ready, maxReplicas: max } = s;
   // Unless the load explains the misses, the step has helped only if they have become fewer.
-  const isUnexplained = window && !isMet(window, s) && isLight(window, before.replicas, s);
+  const isUnexplained = window && !isMet(window, s) && usualNeed(window, s) < before.replicas;
   if (isUnexplained && !falls('missed', before, after))
     return isFinal ? undone(state, { after, replicas: before.replicas }, s) : state;
   const hasGained = gains(before, after);
   const next = withStep(state, { ...trial, isConfirmed: trial.isConfirmed || hasGained }, now, s);
   const isLosing = window !== undefined && window.lost > 2 * s.missBudget;
   // Tasks that work off a backlog may already be enough.
-  const isDraining = !isLosing && after.rate > demandOf(after) && after.waiting;
+  const isDraining = !isLosing && after.rate > after.demand && after.waiting;
   if (isDraining && next.trial.replicas < GROWTH.min * ready) return state;
   const canGrow = ready < max && ready >= trial.replicas;
   const isBehind = canGrow && (window === undefined || isMissed(window, s));
@@ -76,25 +61,22 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   // No rate that a task has served rules out that the load is the cause. The baseline stays, in case it is not.
   const enough = UNDERUSED * ready * Math.max(peakRate, state.limitRate, state.provenRate);
   const isSlow = after.latencyMs > s.slowMs;
-  const isSwamped = isLosing && window.rejected < 1 && (isSlow || !isFlood(s));
-  const areTooFew = enough > 0 && demandOf(after) > enough;
+  const isSwamped = isLosing && window.rejected < 1 && (isSlow || !s.isFlood);
+  const areTooFew = enough > 0 && after.demand > enough;
   if (isBehind && isSwamped && areTooFew)
     return { ...state, trial: { ...next.trial, before, capacity: undefined } };
   if (!isFinal || window === undefined) return state;
 
   // While visitors are lost or wait, a wrong verdict costs more than another step, so a likely gain is enough.
-  const doubt = (isLosing || after.waiting) && (trial.isConfirmed || !isFlood(s)) ? 1 / 2 : 2;
+  const doubt = (isLosing || after.waiting) && (trial.isConfirmed || !s.isFlood) ? 1 / 2 : 2;
   const hasHelped = gains(before, after, doubt) || isFaster(before, after);
   const isBetter = hasHelped || trial.isConfirmed || isFaster(before, after, 0);
   const isBest = isBetter && isUnreachable(s, window);
-  const isLate = s.nowMs - state.changedAtMs > PROBE_INTERVAL_MS.first;
-  if (!after.waiting && (isBest || isMet(window, s)))
-    return isBest || isLate || isConclusive(window, before, s) ? succeeded(state, after, s) : state;
+  if (!after.waiting && (isBest || isMet(window, s))) return succeeded(state, after, s);
   // Tasks that serve far less than before show a bottleneck, unless the step lacks room for the tasks that the load needs.
-  const isQueued = window.isSaturated || window.lost - window.abandoned - window.rejected > 0.1;
   const isLower = !before.rate || after.rate / ready < before.rate / before.replicas;
-  const isUnderused = after.rate < enough && (!areTooFew || (isQueued && ready >= max && isLower));
-  const isSurplus = isUnderused || (isFlood(s) && 2 * window.busy < ready - 1);
+  const latest = Math.max(after.rate, s.windows.short.answered);
+  const isSurplus = latest < enough && (!areTooFew || (ready >= max && isLower));
   const isShort = (areTooFew && (isSwamped || isSlow)) || (window.isSaturated && !enough);
   if (canGrow ? hasHelped : !isSurplus && (hasHelped || isShort))
     return withStep({ ...state, bottleneck: undefined }, { ...trial, isConfirmed: true }, now, s);
@@ -102,8 +84,11 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   const replicas = ceil(GROWTH.min * before.replicas);
   if (canGrow && ready < replicas)
     return { ...state, trial: { ...trial, replicas, capacity: undefined, startedAtMs: s.nowMs } };
-  // Of a step that has helped, only the tasks stay that the served rate needs.
-  const useful = Math.max(before.replicas, hasHelped ? ceil((ready * after.rate) / enough) : 0);
+  // Only the tasks stay that the served rate needs. Those of the step must have helped, which a flood can hide.
+  const perTask = Math.max(enough / ready, (UNDERUSED * before.rate) / before.replicas);
+  const served = isUnanswered(window) ? 0 : after.rate && Math.max(before.rate, after.rate);
+  const needed = ceil(served / perTask) || before.replicas;
+  const useful = Math.min(needed, hasHelped || s.isFlood ? ready : before.replicas);
   const isComparable = after.timed >= ENOUGH && !before.waiting && !after.waiting;
   const isHarmful = isComparable && servesLess(before, after);
   return undone(state, { after, replicas: useful, isHarmful }, s);
@@ -117,8 +102,9 @@ function undone({ trial, ...state }: Trying, result: Useless, { nowMs }: Situati
 function succeeded({ trial, ...state }: Trying, after: Trial['before'], s: Situation): State {
   // Clients that wait for each response saturate any number of tasks, so the count must not follow their rate.
   const met = Math.max(needOf(after, after.replicas), UNDERUSED * trial.peakRate);
-  const known = { ...state, limitRate: state.limitRate && Math.max(state.limitRate, met) };
-  const ended = { ...known, trial: undefined, bottleneck: undefined, endedAtMs: s.nowMs };
+  const provenRate = Math.max(state.provenRate, trial.peakRate / 2);
+  const rates = { provenRate, limitRate: state.limitRate && Math.max(state.limitRate, met) };
+  const ended = { ...state, ...rates, trial: undefined, bottleneck: undefined, endedAtMs: s.nowMs };
   const isConfirmed = trial.isConfirmed || gains(trial.before, after);
   if (s.updating || trial.isPeakUncertain || !trial.capacity) return ended;
   if (!isConfirmed && !isFaster(trial.before, after)) return ended;

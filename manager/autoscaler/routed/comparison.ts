@@ -6,17 +6,16 @@ import { ENOUGH, FEW, noiseOf, RARE } from './windows.ts';
 const CHANGE = 1.15;
 /** Version 0.5.0 did not store the demand. */
 export const demandOf = ({ demand, rate }: Point) => demand ?? rate;
-const rateOf = ({ rate }: Point) => rate;
 export const hasRareMisses = ({ missed = 1 }: Point) => missed <= RARE;
 const keepsUp = (point: Point) => CHANGE * point.rate > demandOf(point);
 
 /** Reports whether more tasks serve more. If the earlier ones kept up and were as quick, that only shows a higher load. */
 export const gains = (a: Point, b: Point, doubt = 1) =>
-  (!keepsUp(a) || !a.timed || isQuicker(a, b)) && b.responses >= FEW && rises(a, b, rateOf, doubt);
-export const hasMoreDemand = (a: Point, b: Point) => rises(a, b, demandOf, 1, CHANGE ** 2);
-export const hasOtherDemand = (a: Point, b: Point) => hasMoreDemand(a, b) || hasMoreDemand(b, a);
+  (!keepsUp(a) || !a.timed || isQuicker(a, b)) && b.responses >= FEW && rises(a, b, 'rate', doubt);
+export const hasMoreDemand = (a: Point, b: Point, doubt = 1) =>
+  rises(a, b, 'demand', doubt, CHANGE ** 2);
 /** Reports whether `b` serves less, although its load is not lower. */
-export const servesLess = (a: Point, b: Point) => rises(b, a, rateOf) && !hasMoreDemand(b, a);
+export const servesLess = (a: Point, b: Point) => rises(b, a, 'rate') && !hasMoreDemand(b, a);
 
 /** Reports whether responses are quicker at `b`, fewer miss the target, or the queue has gone. In a queue, the first two depend on its order. */
 export function isFaster(a: Point, b: Point, doubt = 1): boolean {
@@ -46,7 +45,7 @@ const sizeOf = ({ timed, responses }: Point) => timed || responses;
 const noiseIn = (a: Point, b: Point) => Math.hypot(noiseOf(sizeOf(a)), noiseOf(sizeOf(b)));
 
 /** Compares two rates of random events. The square root of a count has a standard deviation of 0.5, whatever the count. */
-function rises(a: Point, b: Point, of: (point: Point) => number, doubt = 1, factor = CHANGE) {
-  const variance = 1000 / (a.windowMs ?? Infinity) + 1000 / (b.windowMs ?? Infinity);
-  return Math.sqrt(of(b)) - Math.sqrt(factor * of(a)) > doubt * Math.sqrt(variance);
+function rises(a: Point, b: Point, of: 'rate' | 'demand', doubt = 1, factor = CHANGE) {
+  const noise = Math.sqrt(1000 / (a.windowMs ?? Infinity) + 1000 / (b.windowMs ?? Infinity));
+  return Math.sqrt(b[of] ?? b.rate) - Math.sqrt(factor * (a[of] ?? a.rate)) > doubt * noise;
 }

@@ -3,14 +3,14 @@ import type { Bottleneck, CapacityState as State } from '../../../shared/gen/sho
 import { ceil } from '../ratio.ts';
 import { withReadyCount } from '../trial/machine.ts';
 import { check } from './check.ts';
-import { demandOf, hasOtherDemand, hasRareMisses, servesLess } from './comparison.ts';
-import { isConclusive, isFlood, isMet, isMissed, isSilent, isUnanswered } from './misses.ts';
+import { hasRareMisses, servesLess } from './comparison.ts';
+import { isConclusive, isMet, isMissed, isSilent, isUnanswered } from './misses.ts';
 import { learn, type Sizing, steadyCount } from './steady.ts';
-import { isBurst, measure, usualLoad, withStep } from './step.ts';
-import { ENOUGH, pointOf, type Situation, UTILIZATION, windowsSince } from './windows.ts';
+import { isBurst, measure, usualNeed, withStep } from './step.ts';
+import { ENOUGH, pointOf, type RouteWindow, type Situation, windowsSince } from './windows.ts';
 
 /** Returns the next state and the proposal of a latency or concurrency metric. */
-export function control(known: State, s: Situation): Sizing {
+export function control(known: State, s: Situation): Sizing & { isBlind?: boolean } {
   const { current, replicas, nowMs } = s;
   if (s.ready === 0) {
     const state = { ...known, ready: 0, trial: undefined, bottleneck: undefined };
@@ -28,27 +28,19 @@ export function control(known: State, s: Situation): Sizing {
     const sizing = isCalm && !s.windows.queue ? steadyCount(state, s) : { replicas: 0, state };
     return { ...sizing, replicas: Math.max(trial.replicas, replicas, sizing.replicas) };
   }
-  // The count that a bottleneck allows follows the demand, and beside a flood the requests of the other visitors.
-  const oneTask = Math.max(
-    state.limitRate,
-    state.provenRate,
-    bottleneck?.peakRate ?? 0,
-    1000 / Math.max(1000, s.slowMs),
-  );
-  const perTask = bottleneck?.after ? demandOf(bottleneck.after) / bottleneck.replicas : 0;
-  const credited = current.timed >= ENOUGH && current.medianMs <= s.slowMs ? oneTask : oneTask / 2;
-  const highest = Math.min(
-    bottleneck?.replicas ?? 1,
-    isFlood(s) ? Math.min(2 * current.busy, 3 * usualLoad(current, s)) : Infinity,
-  );
-  const allowed = Math.min(highest, current.arrivals / UTILIZATION / Math.max(perTask, credited));
+  const oneTask = Math.max(state.limitRate, state.provenRate, bottleneck?.peakRate ?? 0);
+  // The count that a bottleneck allows falls with the load.
+  const byRate = (2 * current.arrivals) / Math.max(oneTask, 1000 / Math.max(1000, s.slowMs));
+  const allowed = bottleneck && Math.min(bottleneck.replicas, byRate, 1.5 * usualNeed(current, s));
   const sizing = bottleneck ? { replicas: ceil(allowed || 1), state } : steadyCount(state, s);
   // While requests get no response, nothing shows that fewer tasks would do. The long polls that remain at night, and
   // the abandoned requests of one client, are too few to count.
-  const isOneClient = oneTask > 1 ? isFlood(s) && current.timed > 0 : s.isOneClient;
-  const matters = current.arrivals > Math.max(oneTask, 1.5) / 2 && !isOneClient;
-  const isBlind = (isUnanswered(current) && matters) || (bottleneck && isSilent(current));
-  return { ...sizing, replicas: Math.max(sizing.replicas, isBlind ? replicas : 0) };
+  const matters = current.arrivals > Math.max(oneTask, 1.5) / 2 && !s.isFlood;
+  const isBlindIn = (one: RouteWindow) =>
+    (matters && isUnanswered(one)) || (!!bottleneck && isSilent(one));
+  // Surplus tasks can cause brief collapses behind a bottleneck, so those only postpone the scale-down.
+  const least = isBlindIn(bottleneck ? s.windows.long : current) ? replicas : 0;
+  return { ...sizing, replicas: Math.max(sizing.replicas, least), isBlind: isBlindIn(current) };
 }
 
 function advance(state: State, s: Situation): State {
@@ -63,13 +55,10 @@ function advance(state: State, s: Situation): State {
   // The first task receives all held requests at once, so only a queue or lost requests count until it is warm.
   const warm = windowsSince(s, wokenAtMs + s.warmupMs);
   const windows = windowsSince(s, Math.max(endedAtMs, wokenAtMs, bottleneck ? reducedAtMs : 0));
-  // A burst that has ended stays in the longer windows, and so does the time before the load began.
+  // A burst that has ended stays in the longer windows.
   const over = windows.findIndex((each) => each.timed >= ENOUGH && isMet(each, s));
-  const candidates = windows.slice(0, over < 0 ? undefined : over).filter((each) => {
-    const recent = [s.windows.short, each === s.windows.long ? s.windows.stable : each];
-    const isOutdated = recent.some((one) => hasOtherDemand(pointOf(one), pointOf(each)));
-    return isMissed(each, s) && !isOutdated && (each.lost > s.missBudget || warm.includes(each));
-  });
+  const recent = windows.slice(0, over < 0 ? undefined : over).filter((each) => isMissed(each, s));
+  const candidates = recent.filter((each) => each.lost > s.missBudget || warm.includes(each));
   // A step that questions a bottleneck needs the most precise baseline of the current count.
   const now = measure(candidates.at(bottleneck ? -1 : 0), changedAtMs, s);
   if (now === undefined) return bottleneck ? state : learn(state, s);
@@ -89,7 +78,7 @@ function reviewOf(bottleneck: Bottleneck, s: Situation): 'holds' | 'doubted' | '
   if (isHarmful && s.ready <= replicas && window.failed > (after.failed || 1) / 2) return 'gone';
   // Requests that hang reach the route's timeout. Without one for so long, they are WebSockets or streams.
   if (isSilent(window)) return isDue ? 'gone' : 'holds';
-  const hasEnded = isDue || (!isHarmful && isConclusive(window, after, s));
+  const hasEnded = isDue || (!isHarmful && isConclusive(window, after));
   if (isMet(window, s, replicas)) return hasEnded ? 'gone' : 'holds';
   const hasLost = !isHarmful && s.ready <= replicas && servesLess(after, pointOf(window));
   return isDue || hasLost ? 'doubted' : 'holds';

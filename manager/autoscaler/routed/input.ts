@@ -30,10 +30,11 @@ export function routedInput(
 function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: MissRule) {
   const { counts, windowMs } = window;
   const { arrived, requests, errors, rejected, shed, timed } = counts;
-  // A client that leaves before the target time is no miss, unless most requests of many clients end that way.
+  // A client that leaves before the target time is no miss, unless many do so in an overload, or most of them do.
   const all = histogram.withAbandoned(counts, Math.min(targetMs, histogram.EARLY_LEAVE_MS));
-  const isCommon = all.abandoned > requests && !histogram.isOneClient(counts);
-  const waits = isCommon || targetMs === Infinity ? all : histogram.withAbandoned(counts, targetMs);
+  const isCommon = all.abandoned > requests || shed + counts.saturatedMs > 0;
+  const isCounted = targetMs === Infinity || (isCommon && !histogram.isOneClient(counts));
+  const waits = isCounted ? all : histogram.withAbandoned(counts, targetMs);
   // A request that times out has no latency. Neither have most responses of a busy proxy, but those succeed.
   const untimed = timed < requests - errors ? 0 : Math.min(errors, requests - timed);
   const unserved = rejected + Math.max(shed, untimed);

@@ -1,8 +1,7 @@
 // Decides whether the traffic in a window misses the target.
 import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { falls, hasRareMisses } from './comparison.ts';
 import type { RouteWindow, Situation } from './windows.ts';
-import { countIn, ENOUGH, FEW, noiseOf, pointOf, RARE, UTILIZATION, WINDOW_MS } from './windows.ts';
+import { countIn, ENOUGH, FEW, noiseOf, RARE, UTILIZATION, WINDOW_MS } from './windows.ts';
 
 /** Hardly anyone is served if tasks respond to fewer than this fraction of the arrivals. */
 const NOBODY = 0.1;
@@ -40,20 +39,17 @@ export function isTelling(window: RouteWindow, { slowMs }: Situation): boolean {
   return window.medianMs > slowMs || countIn(window.missed * window.rate, window) >= ENOUGH;
 }
 
-/** Reports whether a window that meets the target shows that the misses at `before` have ended. Rare ones can pause by chance. */
-export function isConclusive(window: RouteWindow, before: OperatingPoint, s: Situation): boolean {
-  const { missed = 1 } = before;
+/** Reports whether a window is large enough to show that the misses at `before` have ended. */
+export function isConclusive(window: RouteWindow, { missed }: OperatingPoint): boolean {
   const isLarge = countIn(window.rate, window) >= Math.max(ENOUGH, FEW / (missed || 1));
-  const isClear = window.missed <= s.missBudget / 2 || falls('missed', before, pointOf(window));
-  const isNoise = !isClear && hasRareMisses(before) && missed > s.missBudget;
-  return (isLarge || window.lengthMs >= WINDOW_MS.long) && !isNoise;
+  return isLarge || window.lengthMs >= WINDOW_MS.long;
 }
 
-/** Reports whether one client abandons its requests, while the others get quick responses, or even a queue serves nobody. */
-export function isFlood({ isOneClient, windows: { long }, ...s }: Situation): boolean {
+/** Reports whether one client's abandoned requests are the only misses: the others get quick responses, or even a queue serves nobody. */
+export function isOnlyFlood(long: RouteWindow, s: Pick<Situation, 'slowMs' | 'missBudget'>) {
   const isAlone = isUnanswered(long) && long.lost - long.abandoned > NOBODY;
   const areOthersQuick = long.timed > 0 && long.medianMs <= s.slowMs;
-  return isOneClient && long.rejected <= s.missBudget && (areOthersQuick || isAlone);
+  return long.rejected <= s.missBudget && (areOthersQuick || isAlone);
 }
 
 /** Reports whether requests arrive, and hardly any gets a response. */
@@ -70,7 +66,7 @@ export const isSilent = ({ timed, rate, concurrent }: RouteWindow) =>
 /** Reports whether the latency would be above the target even without any queueing. Lost requests deserve a step first, unless they are one client's. */
 export function isUnreachable(s: Situation, window = s.current): boolean {
   const busy = (window.quickBusy ?? window.busy) / s.ready;
-  const isSpared = window.quickBusy !== undefined && (s.isOneClient || s.ready >= s.maxReplicas);
+  const isSpared = window.quickBusy !== undefined && (s.isFlood || s.ready >= s.maxReplicas);
   const isQuiet = busy < UTILIZATION && (window.lost <= s.missBudget || isSpared);
   return s.isLatency && isQuiet && !s.windows.queue && window.latencyMs * (1 - busy) > s.target;
 }

@@ -5,10 +5,11 @@ import { percentile } from '../../../shared/model/autoscale/values.ts';
 import { limitsAt } from '../limits.ts';
 import { recallState } from '../trial/state.ts';
 import type { MetricInput, Question, Read } from '../types.ts';
+import { NO_SAMPLES, unmeasuredRead } from '../unmeasured.ts';
 import { control } from './control.ts';
-import { isMet } from './misses.ts';
+import { isMet, isOnlyFlood } from './misses.ts';
 import { findingOf, summaryOf, valueIn, withRecords } from './report.ts';
-import { propose, type Sizing } from './steady.ts';
+import { propose } from './steady.ts';
 import { countIn, ENOUGH, windowsSince } from './windows.ts';
 
 /** At zero replicas, a lower mean of requests in progress comes from requests that the proxies answer themselves. */
@@ -34,24 +35,20 @@ export function readRouted(
   // What was learned about latency is valid only for one target.
   const key = isLatency ? `${title} ${target}` : title;
   const known = unit === '/s' ? undefined : recallState(capacity, key, ready, nowMs);
-  const reading = { name, target, counted: 0, missing: 0, notReady: 0, error: '' };
-  const common = { unit, indicatesActivity: true, fallback: undefined, isRouted: true } as const;
-  if (windows === undefined) {
-    const unknown = { stable: undefined, fast: undefined, active: undefined, capacity: known };
-    const error = 'no samples from the proxies';
-    return { ...common, ...unknown, reading: { ...reading, error }, state: 'unmeasured' };
-  }
+  const empty: Read = { ...unmeasuredRead(name, target, NO_SAMPLES), unit, isRouted: true };
+  if (windows === undefined) return { ...empty, capacity: known };
 
   const slowMs = isLatency ? target : SLOWDOWN * (known?.usualMs || Infinity);
   const fleet = { replicas, ready, maxReplicas: limitsAt(rules, nowMs).max, nowMs, updating };
   const goal = { isLatency, target, slowMs, missBudget: 1 - rule.percentile };
   const { fast, short, stable, long } = windows;
   const isQuiet = Math.max(stable.timed, countIn(stable.arrivals, stable)) < ENOUGH;
-  const traffic = { windows, current: isQuiet ? long : stable, isOneClient: isOneClient === true };
+  const isFlood = isOneClient === true && isOnlyFlood(long, goal);
+  const traffic = { windows, current: isQuiet ? long : stable, isFlood };
   const s = { ...fleet, ...goal, ...traffic, rules, warmupMs: nsToMs(rules.warmupNs) };
   const load = { demand: stable.rate / target, burst: fast.rate / target };
-  const sizing: Sizing = known ? control(known, s) : { ...load, ...propose(load.demand, s) };
-  const { state, demand, burst, replicas: proposal } = sizing;
+  const byRate: ReturnType<typeof control> = { ...load, ...propose(load.demand, s) };
+  const { state, demand, burst, isBlind, replicas: proposal } = known ? control(known, s) : byRate;
   // During and just after a step, only the last seconds count.
   const usual = isLatency ? s.current : stable;
   const isStale = state?.trial || !windowsSince(s, state?.endedAtMs ?? 0).includes(usual);
@@ -63,8 +60,8 @@ export function readRouted(
   const finding = state && findingOf(state, proposal, s);
   const isOpen = state?.trial !== undefined || finding !== undefined;
   return {
-    ...common,
-    reading: { ...reading, ...values, counted: ready, proposal },
+    ...empty,
+    reading: { ...empty.reading, ...values, counted: ready, proposal, error: '' },
     state: 'ok',
     stable: { ratio, replicas: proposal },
     fast: burst === undefined || rules.fast.disabled ? undefined : propose(Math.max(0, burst), s),
@@ -72,6 +69,7 @@ export function readRouted(
     demand,
     capacity: state && withRecords(state, s),
     finding,
+    isBlind,
     isMissed: (isOpen && !isMet(usual, s)) || (!isLatency && ratio > 1 + rules.toleranceUp),
     isFailing: window.lost + window.failed > s.missBudget,
     isCalculated: state?.trial?.capacity !== undefined,

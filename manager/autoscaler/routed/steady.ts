@@ -65,9 +65,10 @@ export function learn(state: State, s: Situation): State {
   const known = isUsual ? { ...state, usualMs } : state;
   if (!hasMargin(state, s)) return known;
   const rate = window.answered / s.ready;
-  // Requests have become cheaper if the tasks would be idle for much of the time at their supposed capacity.
-  const isLight = !state.rejectsAtLimit && (!s.isLatency || window.latencyMs <= s.target / 2);
-  const safeRate = isLight ? (UTILIZATION * window.answered) / window.busy : 0;
+  // Requests have become cheaper if the tasks would be idle for much of the time at their supposed capacity. A short backlog needs more idle time.
+  const isLight = (!s.isLatency || window.latencyMs <= s.target / 2) && !s.windows.long.rejected;
+  const share = state.rejectsAtLimit ? UNQUEUED : UTILIZATION;
+  const safeRate = isLight ? (share * window.answered) / window.busy : 0;
   const limitRate = state.limitRate && Math.max(state.limitRate, rate, safeRate);
   return { ...known, provenRate: Math.max(state.provenRate, rate), limitRate };
 }

@@ -4,8 +4,7 @@ import { REPORT_DELAY_MS } from '../../integrations/traffic/table.ts';
 import { ceil } from '../ratio.ts';
 import type { Trial } from '../trial/objective.ts';
 import { demandOf, hasMoreDemand } from './comparison.ts';
-import { isFlood } from './misses.ts';
-import type { RouteWindow, Situation } from './windows.ts';
+import type { Measurement, RouteWindow, Situation } from './windows.ts';
 import { FEW, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
 
 /** The time in which the tasks should work off the requests that wait. */
@@ -17,9 +16,6 @@ export const UNDERUSED = 0.6;
 /** For 30 s after a change of the count, new tasks can be cold, and a miss is the result of a scale-down. */
 const isRecent = (atMs: number, s: Situation) => s.nowMs - atMs < 30_000;
 
-/** `showsCapacity` is false if the tasks may have been idle, or have worked for clients that had left. */
-export type Measurement = { point: Trial['before']; showsCapacity: boolean; window?: RouteWindow };
-
 /** Measures by a window. Without one, it uses the newest samples of a queue, if they began after `sinceMs`. */
 export function measure(window: RouteWindow | undefined, sinceMs: number, s: Situation) {
   if (!window) return s.nowMs - sinceMs < REPORT_DELAY_MS ? undefined : measureQueue(s);
@@ -28,7 +24,7 @@ export function measure(window: RouteWindow | undefined, sinceMs: number, s: Sit
   // Quick responses to only a part of the arrivals are those before a hang.
   const isLoaded = medianMs > s.slowMs || rejected > 0 || answered > UTILIZATION * arrivals;
   const isWorking = !s.windows.queue && !quickBusy && isLoaded && lost - rejected < 1 - UTILIZATION;
-  const isFull = isSaturated || (isWorking && !isLight(window, s.ready, s));
+  const isFull = isSaturated || (isWorking && usualNeed(window, s) >= s.ready);
   return { point, window, showsCapacity: isFull && point.responses >= FEW };
 }
 
@@ -50,20 +46,16 @@ function measureQueue({ ready, rules, windows }: Situation): Measurement | undef
 export function isBurst(point: Trial['before'], s: Situation): boolean {
   const { short, queue } = s.windows;
   const isFull = short.medianMs > s.slowMs || short.abandoned + short.rejected > RARE;
-  // Unlike the windows, the queue's samples include a client that leaves early.
-  const newest = s.isOneClient ? undefined : measureQueue(s)?.point;
-  return (isFull || !!queue) && hasMoreDemand(point, newest ?? pointOf(short));
+  return (isFull || !!queue) && hasMoreDemand(point, pointOf(short), 1.5);
 }
 
-/** Returns the number of tasks that the usual request keeps busy, if it is quick or a long poll. A static file counts as 50 ms. */
-export function usualLoad(window: RouteWindow, s: Situation): number {
+/** Returns the number of tasks that the usual request needs, if it is quick or a long poll. A static file counts as 50 ms. */
+export function usualNeed(window: RouteWindow, s: Situation): number {
   const usualMs = (window.medianMs || Infinity) < 10_000 ? Math.max(50, window.medianMs) : s.slowMs;
   const isCalm = !s.windows.queue && window.rejected <= s.missBudget && usualMs <= s.slowMs;
-  return isCalm ? ((isFlood(s) ? window.answered : window.arrivals) * usualMs) / 1000 : Infinity;
+  const rate = s.isFlood ? window.answered : window.arrivals;
+  return isCalm ? (rate * usualMs) / 1000 / UTILIZATION : Infinity;
 }
-
-export const isLight = (window: RouteWindow, replicas: number, s: Situation) =>
-  usualLoad(window, s) < UTILIZATION * replicas;
 
 /** Returns the number of tasks that the arrivals and the backlog need, if each can serve `capacity` requests per second. */
 export function needOf(point: Trial['before'], capacity: number): number {

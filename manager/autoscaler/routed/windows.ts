@@ -51,8 +51,13 @@ export type Situation = Fleet &
     current: RouteWindow;
     warmupMs: number;
     updating: boolean;
-    isOneClient: boolean;
+    /** True if one client's abandoned requests explain the misses. */
+    isFlood: boolean;
   }>;
+
+type Point = OperatingPoint & { demand: number };
+/** `showsCapacity` is false if the tasks may have been idle, or have worked for clients that had left. */
+export type Measurement = { point: Point; showsCapacity: boolean; window?: RouteWindow };
 
 /** A task is given this fraction of its capacity. */
 export const UTILIZATION = 0.75;
@@ -72,7 +77,7 @@ export function windowsSince({ windows, nowMs }: Situation, sinceMs: number): Ro
     .sort((a, b) => a.lengthMs - b.lengthMs);
 }
 
-export function pointOf(window: RouteWindow, replicas = 1, waiting = 0): OperatingPoint {
+export function pointOf(window: RouteWindow, replicas = 1, waiting = 0): Point {
   const { arrivals: demand, answered: rate, timed, missed, failed, medianMs: latencyMs } = window;
   const size = { timed, responses: Math.round(countIn(rate, window)), windowMs: window.lengthMs };
   return { replicas, demand, rate, waiting, latencyMs, missed, failed, ...size };

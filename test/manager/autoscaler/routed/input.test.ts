@@ -12,9 +12,10 @@ const together = (...parts: number[][]) =>
   LATENCY_BOUNDS_MS.map((_, index) => parts.reduce((sum, part) => sum + (part[index] ?? 0), 0));
 const SERVED = { requests: 10, latencyCounts: after(20, 10) };
 const MANY_CLIENTS = [2, 2, 2, 2, 2];
+const EARLY = { waitCounts: after(2_000, 10), clientCounts: MANY_CLIENTS };
 
-/** Returns the input for a target of 200 ms after a minute with the same sample in each second. */
-function inputOf(fields: Partial<RouteSample>) {
+/** Returns the input after a minute with the same sample in each second. */
+function inputOf(fields: Partial<RouteSample>, targetMs = 200) {
   const table = new TrafficTable(() => true);
   const routes = [RouteSample.fromPartial({ serviceId: 'web', ...fields })];
   for (let second = 1; second <= 70; second++)
@@ -27,13 +28,13 @@ function inputOf(fields: Partial<RouteSample>) {
     traffic,
     'web',
     { fastMs: 2_000, stableMs: 15_000 },
-    { targetMs: 200, percentile: 0.95 },
+    { targetMs, percentile: 0.95 },
   );
   if (input.kind !== 'routed') throw new Error('the input is not from the proxies');
   return { ...input.windows?.stable, isOneClient: input.isOneClient };
 }
 
-for (const [title, fields, expected] of [
+for (const [title, fields, expected, targetMs] of [
   ['fast responses are no misses', SERVED, { rate: 10, answered: 10, missed: 0 }],
   [
     'a visitor who leaves before the target time is neither a miss nor demand',
@@ -41,7 +42,19 @@ for (const [title, fields, expected] of [
     { rate: 10, missed: 0, abandoned: 0, isOneClient: undefined },
   ],
   [
-    'a visitor who leaves later is both',
+    'without a queue, a visitor who leaves before a long target time is no miss',
+    { ...SERVED, abandoned: EARLY },
+    { rate: 10, missed: 0 },
+    2_500,
+  ],
+  [
+    'a visitor who leaves a queue before a long target time is a miss',
+    { ...SERVED, abandoned: EARLY, queue: { waiting: 5, rejected: 0, isSaturated: true } },
+    { rate: 20, missed: 0.5 },
+    2_500,
+  ],
+  [
+    'a visitor who leaves after the target time is a miss and demand',
     { ...SERVED, abandoned: { waitCounts: after(2_000, 10), clientCounts: MANY_CLIENTS } },
     { rate: 20, answered: 10, missed: 0.5, abandoned: 0.5, isOneClient: undefined },
   ],
@@ -82,6 +95,6 @@ for (const [title, fields, expected] of [
   ['a proxy of 0.6.0 reports arrivals indirectly', { ...SERVED, unanswered: 5 }, { arrivals: 15 }],
 ] as const) {
   test(`routedInput(): ${title}`, (t) => {
-    t.like(inputOf(fields as Partial<RouteSample>), expected);
+    t.like(inputOf(fields as Partial<RouteSample>, targetMs), expected);
   });
 }

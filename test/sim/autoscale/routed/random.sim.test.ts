@@ -47,6 +47,16 @@ const REGRESSIONS = [
   [307006, 'traffic that begins later does not justify the tasks for a footprint'],
   [327251, 'tasks that work at their capacity at the maximum are no bottleneck'],
   [311449, 'a stored capacity rises to what the tasks have just served'],
+  [335603, 'a lower budget does not raise the usual latency'],
+  [423992, 'slow pages that overtake each other on a saturated host do not end the limit'],
+  [334550, 'visitors who leave the queue just before the target time are misses'],
+  [410238, 'brief collapses behind a database do not keep the tasks that cause them'],
+  [335928, 'a bottleneck keeps only the tasks that the served rate needs'],
+  [337377, 'tasks that have just recovered from a collapse are no bottleneck'],
+  [419055, 'a flood does not hide that a step has helped the other visitors'],
+  [425264, 'a few more long polls do not question a bottleneck'],
+  [404320, 'a capacity that rare rejections have shown rises once they stop'],
+  [342096, 'the last abandoned requests of one client do not order a host'],
 ] as const;
 
 for (const [seed, title] of sample(REGRESSIONS, 3)) {

@@ -237,7 +237,7 @@ for (const name of [
     between(t, bottleneckShare, 0.7, 1);
     t.regex(
       result.records.find(({ reason }) => reason === 'bottleneck')?.message ?? '',
-      /^more replicas do not help.* 8 tasks \(.* served.*\) with 12 tasks \(.* served.*\); limited to 8 tasks/,
+      /^more replicas do not help.* 8 tasks \(.* served.*\) with 12 tasks \(.* served.*\); limited to 6 tasks/,
     );
   });
 }

@@ -448,7 +448,10 @@ for (const version of HAPROXY_VERSIONS) {
       await deploy(kind === 'held' ? [] : [1]);
       const opening = open();
       if (kind === 'held')
-        await until('held requests', async () => (await real.proxy.heldRequests())[0]?.total >= 3);
+        await until(
+          'held requests',
+          async () => ((await real.proxy.heldRequests())[0]?.total ?? 0) >= 3,
+        );
       await deploy([1]);
       const sockets = await opening;
       await deploy([1, 2]);
