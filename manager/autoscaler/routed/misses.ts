@@ -39,10 +39,10 @@ export function isTelling(window: RouteWindow, { slowMs }: Situation): boolean {
   return window.medianMs > slowMs || countIn(window.missed * window.rate, window) >= ENOUGH;
 }
 
-/** Reports whether a window is large enough to show that the misses at `before` have ended. */
+/** Reports whether a window shows that the misses at an earlier point have ended. Rare ones can pause by chance, so they must have halved. */
 export function isConclusive(window: RouteWindow, { missed }: OperatingPoint): boolean {
   const isLarge = countIn(window.rate, window) >= Math.max(ENOUGH, FEW / (missed || 1));
-  return isLarge || window.lengthMs >= WINDOW_MS.long;
+  return (isLarge || window.lengthMs >= WINDOW_MS.long) && window.missed <= (missed || 1) / 2;
 }
 
 /** Reports whether one client's abandoned requests are the only misses: the others get quick responses, or even a queue serves nobody. */

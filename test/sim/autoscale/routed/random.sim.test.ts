@@ -57,6 +57,7 @@ const REGRESSIONS = [
   [425264, 'a few more long polls do not question a bottleneck'],
   [404320, 'a capacity that rare rejections have shown rises once they stop'],
   [342096, 'the last abandoned requests of one client do not order a host'],
+  [349527, 'a chance pause of rare misses does not confirm a step'],
 ] as const;
 
 for (const [seed, title] of sample(REGRESSIONS, 3)) {
