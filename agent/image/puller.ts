@@ -98,6 +98,7 @@ export class ImagePuller {
             signal: shared,
             neighbours: peers,
             keepsFreeSpace: true,
+            checksOnce: true,
           }),
         signal,
       );
@@ -128,6 +129,7 @@ export class ImagePuller {
       signal: AbortSignal;
       neighbours?: ImagePeers | undefined;
       keepsFreeSpace?: boolean | undefined;
+      checksOnce?: boolean;
     }>,
   ): Promise<Image> {
     const reference = parseReference(raw);
@@ -157,6 +159,7 @@ export class ImagePuller {
         platform,
         downloads: this.#downloads,
         keepsFreeSpace: options.keepsFreeSpace,
+        checksOnce: options.checksOnce,
         onFound,
         onProgress: onLayer,
         signal,

@@ -67,6 +67,8 @@ export class ImageStore {
   readonly #platform: Platform;
   readonly #space: FreeSpace;
   readonly #byTarget = new Map<string, ImageContent>();
+  /** The chain IDs whose layers `repair` has checked. */
+  readonly #checked = new Set<string>();
   readonly #inProgress = new KeyedLock();
 
   constructor(
@@ -248,6 +250,13 @@ export class ImageStore {
         });
       });
     }
+    if (this.#checked.size === MAX_CACHED) this.#checked.clear();
+    this.#checked.add(chain[depth - 1] ?? '');
+  }
+
+  /** Reports whether `repair` has checked a layer and those below it since this process started. */
+  wasChecked(chainId: string): boolean {
+    return this.#checked.has(chainId);
   }
 
   /** Returns how many of an image's layers, counted from the bottom, are unpacked. `chain` holds their chain IDs. */

@@ -46,6 +46,8 @@ export async function pullImage(
     transfer?: Transfer | undefined;
     /** Whether the pull fails before the disk becomes too full. */
     keepsFreeSpace?: boolean | undefined;
+    /** Skips the repair of layers that were checked before. A power loss ends this process, so it cannot have damaged them. */
+    checksOnce?: boolean | undefined;
     /** Called once the manifest has been found, before any progress is reported. */
     onFound: (digest: string) => void;
     onProgress: (line: ImageProgress) => void;
@@ -126,6 +128,7 @@ export async function pullImage(
         if (at >= unpacked) onProgress({ id, status: 'Download complete' });
       }, within);
     });
+    if (options.checksOnce && store.wasChecked(chain[unpacked - 1] ?? '')) return downloads;
     // The layers that are already unpacked are checked while the others arrive.
     const repair = Promise.all(downloads.slice(0, unpacked)).then(() =>
       store.repair(manifest, document.diffIds.slice(0, unpacked), lease, within),

@@ -570,6 +570,30 @@ for (const [index, [title, damage]] of Object.entries(DAMAGES).entries()) {
   }
 }
 
+test.serial("a task's pull checks the layers below a change only once", async (t) => {
+  const registry = await new FakeRegistry().start();
+  t.teardown(() => registry.stop());
+  const base = await layer('checked-once', 'base'.repeat(1_000));
+  const push = async (tag: string) => {
+    registry.image(tag, [base, await layer(`checked-once-${tag}`, tag)]);
+    return `${registry.host}/app:${tag}`;
+  };
+  const ensure = async (tag: string) => images.ensure(await push(tag), undefined, soon());
+  await ensure('1');
+  const [file = ''] = unpackedFiles('checked-once');
+
+  truncateSync(file);
+  await ensure('2');
+  t.is(readFileSync(file).length, 4_000);
+
+  truncateSync(file);
+  await ensure('3');
+  t.is(readFileSync(file).length, 0);
+
+  await images.pull(await push('4'), { onProgress: () => undefined, signal: soon() });
+  t.is(readFileSync(file).length, 4_000);
+});
+
 test.serial('an index from a backup keeps its digest and all its platforms', async (t) => {
   const content = new Map<string, Buffer>();
   const add = (type: string, value: Buffer | object) => {
