@@ -23,7 +23,7 @@ export class Admission {
     return this.#ceiling < Infinity;
   }
 
-  /** `lowestLimits` is the number of tasks if all have the lowest limit, and otherwise 0. */
+  /** `lowestLimits` is the number of tasks if most have the lowest limit, and otherwise 0. */
   update(tick: Tick, traffic: Traffic, lowestLimits: number): Order {
     const { waiting, used, outcomes } = tick;
     const { arrived, sent, now, lately } = traffic;

@@ -53,9 +53,9 @@ export class Baseline {
 
   /** The traffic of an overload must not become the usual one, so `isLimited` suspends the learning. */
   add(tick: Tick, traffic: Traffic, isLimited: boolean): void {
-    const { seconds, arrived, used, earlier, outcomes } = tick;
+    const { seconds, arrived, used, active, outcomes } = tick;
     // Without earlier requests in progress, the backend has been idle, and its first traffic is a surge.
-    if (this.#seconds === 0 && earlier <= 0) this.#seconds = MEMORY_S.idle;
+    if (this.#seconds === 0 && active <= arrived) this.#seconds = MEMORY_S.idle;
     const expected = this.#seconds >= 1 ? this.rate * seconds : arrived;
     const dispersion = Math.max(1, this.#variance / (this.rate || 1));
     const isSmall = this.latency > SURGE.slowS && this.used < 1;

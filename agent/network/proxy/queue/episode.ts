@@ -55,8 +55,6 @@ export class Episode {
   readonly #relief: Relief;
   #failedTrials = 0;
   #nextTrialAt = 0;
-  /** The lowest budget of the trials that have helped. Without this bound, the proxies would outbid each other. */
-  #highestBudget = Infinity;
 
   constructor(traffic: Traffic, usual: Baseline) {
     this.#relief = new Relief(usual);
@@ -113,8 +111,6 @@ export class Episode {
     this.trial = undefined;
     this.#relief.reset();
     this.#nextTrialAt = this.#age + TRIAL_S * (2 ** this.#failedTrials++ - Number(trial.hasHelped));
-    if (!trial.hasHelped) return { slots: 0 };
-    this.#highestBudget = Math.min(this.#highestBudget, trial.budget);
-    return { budget: Math.max(budget, this.#highestBudget), slots: 0 };
+    return trial.hasHelped ? { budget: Math.max(budget, trial.budget), slots: 0 } : { slots: 0 };
   }
 }

@@ -23,6 +23,8 @@ export class Relief {
   #stillSlow = 0;
   /** The time for which the last quick page still shows that the limit works. */
   #trusted = 0;
+  /** True once the limit has made pages quick, or a trial has filled the tasks. Slow requests are then probably a backlog. */
+  #canFill = false;
 
   constructor(usual: Baseline) {
     this.#peak.pages = usual.pages * LATELY_S;
@@ -45,12 +47,13 @@ export class Relief {
     const isQuick = outcomes.timely > outcomes.slow || (outcomes.slow > 0 && isExplained);
     const trusted = Math.min(2 * age, Math.max(TRUST_S.first, age - TRUST_S.first), TRUST_S.max);
     this.#trusted = isQuick ? trusted : this.#trusted - seconds;
+    this.#canFill ||= age > STILL_SLOW_S.usual && lately.timely > lately.slow + 1;
     const isFew = used + this.#backlog < Math.max(peak.used / 2, FEW_SLOTS * tasks);
     this.#stillSlow = isFew && kept === 1 && !isQuick ? this.#stillSlow + seconds : 0;
   }
 
   /** Returns a trial if this tick's pages were slow although they found the tasks relieved. */
-  trial({ outcomes, used, tasks }: Tick, { lately }: Traffic, usual: Baseline): Trial | undefined {
+  trial({ outcomes, active, used, tasks }: Tick, { lately }: Traffic, usual: Baseline) {
     const latency = outcomes.slowLatency;
     const kind = lately.latency > SLOWDOWN.extreme * usual.latency ? 'extreme' : 'usual';
     if (latency === 0 || this.#stillSlow <= Math.max(latency + 1, STILL_SLOW_S[kind]))
@@ -61,12 +64,12 @@ export class Relief {
     if (isBusy || latency < 0.8 * lately.latency) return undefined;
     // A moderate latency can come from other proxies, which then have the rest of the peak.
     const capacity = latency > SLOWDOWN.explained * usual.latency ? this.#peak.slow : 0;
-    return new Trial(latency, lately.pages, capacity);
+    return new Trial(latency, lately.pages, capacity, this.#canFill ? active - used : Infinity);
   }
 
   /** Discards the evidence for a trial, after one has filled the tasks. */
   reset(): void {
-    [this.#peak.slow, this.#stillSlow] = [0, 0];
+    [this.#peak.slow, this.#stillSlow, this.#canFill] = [0, 0, true];
   }
 
   /** The square root of a count has a standard deviation of 0.5. */

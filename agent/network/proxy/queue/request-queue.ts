@@ -11,6 +11,9 @@ const FIRST_SLOTS = 2;
 /** A long poll takes at least this many times as long as the latest pages, and as the budget. */
 const POLL_FACTOR = 2;
 
+const holdsForMost = (tasks: readonly TaskLimit[], fact: 'isLowest' | 'isSaturated') =>
+  2 * tasks.filter((task) => task[fact]).length > tasks.length;
+
 /** Decides how many requests each task of one backend receives at once, and what happens to the others. */
 export class RequestQueue {
   readonly #fixedLimit: number | undefined;
@@ -46,14 +49,13 @@ export class RequestQueue {
       limits.set(name, fixed ?? task.limit);
     }
     const tasks = [...this.#tasks.values()];
-    const areLowest = fixed === undefined && tasks.every(({ isLowest }) => isLowest);
+    const areLowest = fixed === undefined && holdsForMost(tasks, 'isLowest');
     const admission = this.#admission.update(tick, this.#traffic, areLowest ? tasks.length : 0);
     return {
       limits,
       firstLimit: fixed ?? this.#firstSlots(),
-      isNewestFirst: admission.isNewestFirst,
-      rejectedShare: tasks.length > 0 ? admission.rejectedShare : 0,
-      rejectedUploads: tasks.length > 0 ? admission.rejectedUploads : undefined,
+      ...admission,
+      ...(tasks.length === 0 && { rejectedShare: 0, rejectedUploads: undefined }),
       isSaturated: isWaiting && this.#showsCapacity(tasks),
     };
   }
@@ -61,10 +63,8 @@ export class RequestQueue {
   /** Tasks whose limits still grow, or that work for clients that have left, serve less than they can. */
   #showsCapacity(tasks: readonly TaskLimit[]): boolean {
     const { latency, abandoned, pages } = this.#traffic.now;
-    const haveBeenSlow = 2 * tasks.filter(({ isSaturated }) => isSaturated).length > tasks.length;
-    const isFull =
-      this.#fixedLimit !== undefined || haveBeenSlow || latency > 2 * this.#usual.latency;
-    return isFull && abandoned < pages / 2;
+    const haveBeenSlow = holdsForMost(tasks, 'isSaturated') || latency > 2 * this.#usual.latency;
+    return (haveBeenSlow || this.#fixedLimit !== undefined) && abandoned < pages / 2;
   }
 
   #count(reading: QueueReading) {
@@ -74,7 +74,7 @@ export class RequestQueue {
     const { latency: usual, budget } = this.#usual;
     const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * Math.max(latency, budget));
     const scale = { usual, budget, poll, ignoresFiles: lately.slow + lately.givenUp > 1 };
-    const sums = { sent: 0, used: 0, earlier: -arrived, outcomes: new Outcomes() };
+    const sums = { sent: 0, used: 0, active: 0, outcomes: new Outcomes() };
     const tick = { seconds, arrived, left, waiting, tasks: tasks.size, ...sums };
     const byTask: [name: string, TaskLimit, Outcomes][] = [];
     for (const name of this.#tasks.keys()) if (!tasks.has(name)) this.#tasks.delete(name);
@@ -85,7 +85,7 @@ export class RequestQueue {
       task.count(each, outcomes, { seconds, weight, poll });
       tick.sent += each.sent;
       tick.used += task.used;
-      tick.earlier += each.active;
+      tick.active += each.active;
       tick.outcomes.add(outcomes);
       byTask.push([name, task, outcomes]);
     }

@@ -8,10 +8,9 @@ export type Tick = Readonly<{
   left: number;
   waiting: number;
   tasks: number;
-  /** The slots in use. */
+  /** The requests in progress, and the slots that they use. */
+  active: number;
   used: number;
-  /** The number by which the requests in progress exceed this tick's arrivals. */
-  earlier: number;
   outcomes: Outcomes;
 }>;
 

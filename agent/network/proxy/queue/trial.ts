@@ -2,7 +2,7 @@ import { BUDGET_FACTOR } from './baseline.ts';
 import { LATELY_S, type Tick, type Traffic } from './traffic.ts';
 
 /** The tasks get as many pages as they serve in a window of `factor` latencies, which adds a backlog of at most `backlogS`. */
-const WINDOW = { factor: 4, backlogS: 8, failedShare: 0.75, proofS: 5 } as const;
+const WINDOW = { factor: 4, backlogS: 8, failedShare: 0.75, proofS: 5, excess: 1.5 } as const;
 
 /**
  * Tests whether the limit lowers what is served, by giving the tasks slots in proportion to the pages that they serve. Behind
@@ -12,18 +12,19 @@ export class Trial {
   /** True once the tasks have served twice as much as before, at about the same latency. */
   hasHelped = false;
   readonly budget: number;
-  readonly #start: Readonly<{ latency: number; pages: number; capacity: number }>;
+  readonly #start: Readonly<{ latency: number; pages: number; capacity: number; streams: number }>;
   #age = 0;
 
-  /** The tasks serve `pages` in `LATELY_S` with `latency`, and have served `capacity`, which must show within `proofS`. */
-  constructor(latency: number, pages: number, capacity: number) {
+  /** The tasks serve `pages` in `LATELY_S` with `latency`, and have served `capacity`, which must show within `proofS`. `streams` are no backlog. */
+  constructor(latency: number, pages: number, capacity: number, streams: number) {
     this.budget = BUDGET_FACTOR * latency;
-    this.#start = { latency, pages, capacity: Math.max(pages, capacity) };
+    this.#start = { latency, pages, capacity: Math.max(pages, capacity), streams };
   }
 
   /** Returns the slots of all tasks together, or undefined once the tasks are full. */
-  slots({ seconds, used, arrived, waiting }: Tick, { lately }: Traffic): number | undefined {
-    const { latency, pages, capacity } = this.#start;
+  slots(tick: Tick, { lately }: Traffic): number | undefined {
+    const { seconds, active, used, arrived, waiting } = tick;
+    const { latency, pages, capacity, streams } = this.#start;
     const window = Math.min(WINDOW.factor * latency, latency + WINDOW.backlogS);
     this.#age += seconds;
     const servesMore = Math.sqrt(lately.pages) > Math.sqrt(2 * pages) + 1 / 2;
@@ -38,7 +39,8 @@ export class Trial {
     const backlog = lately.patience > latency ? 2 * lately.givenUp : 0;
     const slots =
       (Math.max(isRefuted ? pages : capacity, lately.pages) / LATELY_S) * window - backlog;
-    // The new slots should go to new requests, and not to those that are about to expire.
-    return waiting > 0 ? Math.min(slots, used + arrived) : slots;
+    // Slow requests lose their slots, but are still backlog. New slots should not go to requests that are about to expire.
+    const room = WINDOW.excess * slots - Math.max(0, active - used - streams);
+    return Math.min(slots, room, waiting > 0 ? used + arrived : Infinity);
   }
 }

@@ -57,6 +57,8 @@ const REGRESSIONS = [
   [425264, 'a few more long polls do not question a bottleneck'],
   [404320, 'a capacity that rare rejections have shown rises once they stop'],
   [342096, 'the last abandoned requests of one client do not order a host'],
+  [446475, 'the trials of several proxies do not bury a task whose clients are patient'],
+  [359028, 'a few new tasks do not lift the ceiling of a saturated host'],
   [349527, 'a chance pause of rare misses does not confirm a step'],
 ] as const;
 
