@@ -73,8 +73,8 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   const isBetter = hasHelped || trial.isConfirmed || isFaster(before, after, 0);
   const isBest = isBetter && isUnreachable(s, window);
   if (!after.waiting && (isBest || isMet(window, s))) return succeeded(state, after, s);
-  // Tasks that serve far less than before show a bottleneck, unless the step lacks room for the tasks that the load needs.
-  const isLower = !before.rate || after.rate / ready < before.rate / before.replicas;
+  // Tasks that serve far less than before show a bottleneck. If the load needs more, the added ones must also have gained less than half of their share.
+  const isLower = !before.rate || after.rate < (before.rate * (1 + ready / before.replicas)) / 2;
   const latest = Math.max(after.rate, s.windows.short.answered);
   const isSurplus = latest < enough && (!areTooFew || (ready >= max && isLower));
   const isShort = (areTooFew && (isSwamped || isSlow)) || (window.isSaturated && !enough);

@@ -8,7 +8,7 @@ import { demandOf } from './comparison.ts';
 import { isMet, isUnreachable } from './misses.ts';
 import { DRAIN_S, needOf } from './step.ts';
 import type { RouteWindow, Situation } from './windows.ts';
-import { countIn, ENOUGH, FEW, MEMORY_MS, pointOf, UTILIZATION, windowsSince } from './windows.ts';
+import { ENOUGH, FEW, MEMORY_MS, pointOf, UTILIZATION, windowsSince } from './windows.ts';
 
 /** Descriptions omit smaller shares of the requests. */
 const NOTABLE_SHARE = 0.01;
@@ -85,14 +85,14 @@ function pointText(point: OperatingPoint): string {
   return `${tasks(replicas)} (${parts.filter(Boolean).join(', ')})`;
 }
 
-/** Records the rate of a task that works at its capacity, and the peak of the arrivals. */
+/** Records the peak of the arrivals, and a task's rate while requests wait. The best window counts, because others can include idle time. */
 export function withRecords(state: CapacityState, s: Situation): CapacityState {
-  const { peakRate = 0, peakAtMs = 0, bottleneck } = state;
+  const { peakRate = 0, peakAtMs = 0, bottleneck, measuredRate: known } = state;
   const { arrivals } = s.windows.short;
-  const fresh = windowsSince(s, state.changedAtMs).filter((each) => each !== s.windows.long);
-  const full = fresh.findLast((each) => each.isSaturated && countIn(each.answered, each) >= ENOUGH);
+  const [, ...fresh] = s.windows.queue ? windowsSince(s, state.changedAtMs) : [];
+  const rates = fresh.map((each) => (each.isSaturated && each.timed >= ENOUGH ? each.answered : 0));
   const isPeak = arrivals > peakRate || s.nowMs - peakAtMs > MEMORY_MS.measured;
   // Behind a bottleneck, the rate of one task says nothing about that of more.
-  const measuredRate = bottleneck ? undefined : full ? full.answered / s.ready : state.measuredRate;
+  const measuredRate = bottleneck ? undefined : Math.max(0, ...rates) / s.ready || known;
   return { ...state, measuredRate, ...(isPeak && { peakRate: arrivals, peakAtMs: s.nowMs }) };
 }

@@ -80,9 +80,9 @@ export function withStep(state: State, trial: Partial<Trial>, now: Measurement, 
   const isSmall = before.waiting && demandOf(before) < 2 * FEW;
   const least = isSmall && !isRecent(state.wokenAtMs, s) ? ready + 2 : 0;
   const replicas = Math.max(least, ceil(capacity ? needOf(before, capacity) : growth * ready));
-  // In a queue's first second, static files overtake the pages, which makes the tasks look quicker than they are.
-  const isReliable = showsCapacity && (!before.waiting || trial.before !== undefined);
-  const peakRate = Math.max(peak, isReliable ? before.rate / ready : 0);
+  // The tasks look too quick in a queue's first second, when static files overtake the pages, and by chance in a shorter sample.
+  const isReliable = !before.waiting || (trial.before && (before.windowMs ?? 0) > 900);
+  const peakRate = Math.max(peak, showsCapacity && isReliable ? before.rate / ready : 0);
   const startedAtMs = trial.before?.replicas === ready ? since : s.nowMs;
   const step = { before, replicas, capacity, peakRate, isConfirmed, startedAtMs, readyAtMs: 0 };
   // Idle time later corrects the capacity of cold tasks, unless they reject requests.
