@@ -19,7 +19,7 @@ export type Frontend = 'http' | 'https' | 'relay' | 'internal';
 /** Replaces HAProxy's HTML pages. */
 export const ERROR_PAGES = [
   `http-error ${reply(502, BAD_GATEWAY)}`,
-  `http-error ${reply(503, 'The service has no task that is ready.')}`,
+  `http-error ${reply(503, 'The service has no task that is ready, or none accepted the request.')}`,
   `http-error ${reply(504, GATEWAY_TIMEOUT)}`,
 ];
 
