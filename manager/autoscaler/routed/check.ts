@@ -11,7 +11,7 @@ import { ENOUGH, MEMORY_MS, pointOf, windowsSince } from './windows.ts';
 
 type Trying = State & Readonly<{ trial: Trial }>;
 
-/** Ends a step that has met the target or has caused errors. While its tasks start, a longer measurement replaces the first. */
+/** Ends a step that has met the target or has caused errors. While its tasks start, a longer measurement replaces the first. New tasks absorb requests for a moment, so the two short windows cannot refute a bottleneck. */
 export function check(known: State, step: Trial, s: Situation): State {
   const { ready, windows } = s;
   const { before } = step;
@@ -27,7 +27,7 @@ export function check(known: State, step: Trial, s: Situation): State {
   if (now === undefined || (hasAdded && isStarting(state, trial, s))) return state;
   if (hasAdded && !s.updating && failsMore(before, now.point))
     return undone(state, { after: now.point, replicas: before.replicas, isHarmful: true }, s);
-  const sample = fresh.find((each) => isConclusive(each, before));
+  const sample = fresh.slice(state.bottleneck ? 2 : 0).find((each) => isConclusive(each, before));
   const isComplete = window?.lengthMs === longest.lengthMs;
   const isOver = (hasAdded || isComplete || before.missed === undefined) && !windows.queue;
   if (sample && isOver && isMet(sample, s, gains(before, now.point) ? ready : before.replicas))
@@ -84,14 +84,14 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   const replicas = ceil(GROWTH.min * before.replicas);
   if (canGrow && ready < replicas)
     return { ...state, trial: { ...trial, replicas, capacity: undefined, startedAtMs: s.nowMs } };
-  // Only the tasks stay that the served rate needs. Those of the step must have helped, which a flood can hide.
+  // Only the tasks stay that the served rate needs. Those of the step must have helped, which a flood can hide. A gain lifts an earlier limit.
   const perTask = Math.max(enough / ready, (UNDERUSED * before.rate) / before.replicas);
   const served = isUnanswered(window) ? 0 : after.rate && Math.max(before.rate, after.rate);
   const needed = ceil(served / perTask) || before.replicas;
   const useful = Math.min(needed, hasHelped || s.isFlood ? ready : before.replicas);
   const isComparable = after.timed >= ENOUGH && !before.waiting && !after.waiting;
-  const isHarmful = isComparable && servesLess(before, after);
-  return undone(state, { after, replicas: useful, isHarmful }, s);
+  const result = { after, replicas: useful, isHarmful: isComparable && servesLess(before, after) };
+  return undone(hasGained ? { ...state, bottleneck: undefined } : state, result, s);
 }
 
 function undone({ trial, ...state }: Trying, result: Useless, { nowMs }: Situation): State {

@@ -19,8 +19,8 @@ export const servesLess = (a: Point, b: Point) => rises(b, a, 'rate') && !hasMor
 
 /** Reports whether responses are quicker at `b`, fewer miss the target, or the queue has gone. In a queue, the first two depend on its order. */
 export function isFaster(a: Point, b: Point, doubt = 1): boolean {
-  if (a.waiting && !a.timed && !b.waiting) return keepsUp(b);
-  return !b.waiting && ((isQuicker(a, b, doubt) && keepsUp(b)) || falls('missed', a, b));
+  const isQuick = (a.waiting && !a.timed) || isQuicker(a, b, doubt);
+  return !b.waiting && b.rate > 0 && ((isQuick && keepsUp(b)) || falls('missed', a, b));
 }
 
 /** Reports whether more responses are errors at `b`, and a smaller share of the visitors is served. */

@@ -84,11 +84,13 @@ export class FootprintObjective implements LoadObjective {
   }
 
   review(_state: CapacityState, _bottleneck: Bottleneck, after: OperatingPoint): Review {
-    if (!this.#isInDoubt) return 'resolved';
+    const { fast, stable } = this.#seen.read;
+    // A footprint at the edge of the tolerance would otherwise end its bottleneck, and get another task each time.
+    const isAtEdge = !this.#isCpu && (stable?.ratio ?? 0) > 1 + this.#seen.rules.toleranceUp / 2;
+    if (!this.#isInDoubt && !isAtEdge) return 'resolved';
     const hasRisen = this.#seen.value > CHANGE * (after.value ?? 0);
     if (!hasRisen) return 'unchanged';
     // Memory that has risen before the traffic did is the footprint, which `after` can have missed.
-    const { fast, stable } = this.#seen.read;
     const isRising = this.#isCpu || (fast?.ratio ?? Infinity) > RISING * (stable?.ratio ?? 0);
     return isRising && this.#hasMoreTraffic(after, MORE_TRAFFIC.bottleneck)
       ? 'changed'

@@ -59,6 +59,9 @@ const REGRESSIONS = [
   [342096, 'the last abandoned requests of one client do not order a host'],
   [446475, 'the trials of several proxies do not bury a task whose clients are patient'],
   [359028, 'a few new tasks do not lift the ceiling of a saturated host'],
+  [357499, 'the empty backlogs of new tasks do not end a bottleneck'],
+  [354669, 'a window without requests does not show that a step has helped'],
+  [360889, 'a footprint at the edge of the tolerance does not keep adding tasks'],
   [349527, 'a chance pause of rare misses does not confirm a step'],
 ] as const;
 
