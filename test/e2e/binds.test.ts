@@ -50,7 +50,7 @@ function compose(project: string, services: Readonly<Record<string, object>>): v
 }
 
 async function stack(
-  command: 'deploy' | 'diff',
+  command: 'deploy' | 'diff' | 'rollback',
   project: string,
   ...flags: string[]
 ): Promise<string> {
@@ -59,7 +59,7 @@ async function stack(
     `unix://${cluster.host(1).socket}`,
     'stack',
     command,
-    '--resolve-image=never',
+    ...(command === 'rollback' ? [] : ['--resolve-image=never']),
     ...flags,
   ];
   const timeout = command === 'deploy' ? ['--timeout=3m'] : [];
@@ -87,6 +87,42 @@ test.serial('random edits lose no data, and every change is announced', async (t
   t.log(summaryOf(results));
   for (const result of results) t.deepEqual(result.violations, [], failureText(result, edits));
   t.true(results.some(({ events }) => events.includes('followed --keep-data')));
+});
+
+test.serial('a file that a node has kept is named by the plan or by the verdict', async (t) => {
+  const deploy = (conf: string, replicas: number, ...flags: string[]) => {
+    write('kept', { 'src/conf': conf });
+    const script =
+      'if grep -q bad /app/conf && mkdir /app/ran; then echo stamped >>/app/conf; exit 3; fi; exec sleep 600';
+    const web = {
+      entrypoint: ['sh', '-c', script],
+      volumes: ['./src:/app'],
+      deploy: { replicas, update_config: { monitor: '2s', parallelism: 0 } },
+    };
+    compose('kept', { web });
+    return stack('deploy', 'kept', ...flags);
+  };
+  const inAll = async (replicas: number, script: string) => {
+    const tasks = await cluster.running(cluster.host(1), 'kept_web', replicas);
+    const results = await Promise.all(tasks.map((task) => cluster.execIn(task, 'sh -c', script)));
+    return results.map(({ stdout }) => stdout.trim());
+  };
+  t.teardown(() => cluster.ok(cluster.host(1), 'stack rm kept'));
+  await deploy('c1', 3);
+  await inAll(3, 'echo task >/app/conf');
+  await deploy('c1', 1);
+  await inAll(1, 'printf c1 >/app/conf');
+  await t.throwsAsync(deploy('c2', 3), { message: /have changed \.\/src\/conf\. / });
+  await deploy('c2', 3, '--overwrite-file=src/conf');
+  t.deepEqual(await inAll(3, 'cat /app/conf'), ['c2', 'c2', 'c2']);
+
+  await deploy('c2', 1);
+  await t.throwsAsync(deploy('bad', 1, '--atomic'), {
+    message:
+      /Not applied: file \.\/src\/conf .*rollback kept --overwrite-file[\s\S]*rolled back, except/,
+  });
+  await stack('rollback', 'kept', 'kept', '--overwrite-file=./src/conf');
+  t.deepEqual(await inAll(1, 'cat /app/conf'), ['c2']);
 });
 
 test.serial('project files reach the tasks, and a deployment never overwrites data', async (t) => {

@@ -362,7 +362,7 @@ export class TaskRunner {
     const interrupted = this.#process?.interruptedWrites ?? [];
     const listeners = this.#process?.listeners;
     this.#lastReport = { report, portProblem, importing, atMs };
-    const { id, hostname, ports } = this.#container;
+    const { id, hostname, ports, keptFiles } = this.#container;
     this.#deps.report(this.#task.id, {
       atMs,
       state,
@@ -372,6 +372,7 @@ export class TaskRunner {
       healthy,
       ...(importing && { importing }),
       ...(interrupted.length > 0 && { incompleteData: { paths: [...interrupted] } }),
+      ...(keptFiles.length > 0 && { keptFiles: { files: [...keptFiles] } }),
       ...(state === TaskState.RUNNING && this.#process?.isUnchecked && { unchecked: true }),
       ...(healthy && this.#process?.isSilent && { silent: true }),
       ...(listeners && { listeners }),

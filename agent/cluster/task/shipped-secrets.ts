@@ -18,8 +18,16 @@ export function splitShipped(
     ({ secretId: id, secretName: name }, index): ShippedSecret | undefined => {
       const labels = secretOf(id)?.spec?.labels ?? {};
       const [value, file] = [contents[index], config.files[index]];
-      if (labels[SHIPPED_LABEL] === undefined || !value || !file) return undefined;
-      return { id, name, target: file.target, value, blobDigest: labels[SHIPPED_BLOB_LABEL] ?? '' };
+      const source = labels[SHIPPED_LABEL];
+      if (source === undefined || !value || !file) return undefined;
+      return {
+        id,
+        name,
+        source,
+        target: file.target,
+        value,
+        blobDigest: labels[SHIPPED_BLOB_LABEL] ?? '',
+      };
     },
   );
   const isPlain = (_: unknown, index: number) => shipped[index] === undefined;

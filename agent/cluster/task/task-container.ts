@@ -5,6 +5,7 @@ import { withoutDigest } from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type {
   Config,
+  KeptFile,
   LocalVolumeUse,
   PortConfig,
   Secret,
@@ -131,6 +132,7 @@ export class TaskContainer {
   #hostname: string | undefined;
   #priority: ContainerPriority | undefined;
   #ports: readonly PortConfig[] = [];
+  #keptFiles: readonly KeptFile[] = [];
   /** The id of the container whose networks are attached or being attached. */
   #attachedId: string | undefined;
   /** The id of the container that holds cluster volumes. */
@@ -153,12 +155,18 @@ export class TaskContainer {
     this.#hostname = config.hostname;
     this.#priority = config;
     this.#ports = boundPorts(config);
+    this.#keptFiles = task().status?.keptFiles?.files ?? [];
     if (state.status !== 'created' && config.network.mode === 'netns') this.#attachedId = config.id;
   }
 
   /** The container's id. It is set before the container is created, so that a partial container is removed too. */
   get id(): string | undefined {
     return this.#id;
+  }
+
+  /** The files of writable binds that lack the task's version because of a conflict. */
+  get keptFiles(): readonly KeptFile[] {
+    return this.#keptFiles;
   }
 
   get hostname(): string | undefined {
@@ -402,9 +410,10 @@ export class TaskContainer {
     const data = all.map((file) => file.data);
     const { shipped, files, contents } = splitShipped(task, packed, data, secret);
     if (store === undefined || shipped.length === 0) return { config: packed, contents: data };
-    const mounts = await steps.during('unpacking shipped files', (note) =>
+    const { mounts, kept } = await steps.during('unpacking shipped files', (note) =>
       this.#retry(() => store.prepare(task.id, packed, shipped, this.#stop), note),
     );
+    this.#keptFiles = kept;
     return { config: { ...packed, files, mounts: [...packed.mounts, ...mounts] }, contents };
   }
 

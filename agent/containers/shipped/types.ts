@@ -1,9 +1,12 @@
+import type { KeptFile } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ContainerConfig, ContainerMount } from '../runtime/types.ts';
 
 /** A secret that holds a file or directory of a Compose project. */
 export type ShippedSecret = Readonly<{
   id: string;
   name: string;
+  /** The source of the bind, such as `./src`. */
+  source: string;
   /** The path in the container. */
   target: string;
   value: Uint8Array;
@@ -11,17 +14,24 @@ export type ShippedSecret = Readonly<{
   blobDigest: string;
 }>;
 
+export type Unpacked = Readonly<{
+  /** The mounts of the files that are in memory. */
+  mounts: readonly ContainerMount[];
+  /** The files in volumes that keep what tasks have written, because of an undecided conflict. */
+  kept: readonly KeptFile[];
+}>;
+
 export interface ShippedFiles {
   /**
-   * Unpacks each secret into the volume that the container mounts at its target, or else into memory. Returns the
-   * mounts for the latter. Throws ShoalError `unavailable` if no manager provides a blob.
+   * Unpacks each secret into the volume that the container mounts at its target, or else into memory.
+   * Throws ShoalError `unavailable` if no manager provides a blob.
    */
   prepare(
     taskId: string,
     config: ContainerConfig,
     secrets: readonly ShippedSecret[],
     signal: AbortSignal,
-  ): Promise<readonly ContainerMount[]>;
+  ): Promise<Unpacked>;
   /** Frees the memory that no container uses. Call it after creating or removing a container. Never rejects. */
   release(containerId: string): Promise<void>;
 }

@@ -4,6 +4,7 @@ import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
+import { verdictLines } from '../../../shared/project/verdict/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
@@ -59,9 +60,12 @@ export async function followRelease(
     const summary = failureSummary(engine, release);
     if (next?.Kind !== 'undo') throw new Error(`${summary}. ${failureAdvice(release)}`);
     const undo = await untilEnded(engine, next, { ...options, detach: false }, 0);
+    const unrestored = unrestoredFiles(undo);
+    for (const line of unrestored) warn(line);
+    const exception = unrestored.length > 0 ? ', except for the files that were not applied' : '';
     throw new Error(
       undo.State === 'deployed'
-        ? `${summary}, and stack ${Stack} was rolled back`
+        ? `${summary}, and stack ${Stack} was rolled back${exception}`
         : `${summary}, and its rollback did not finish: ${await problemOf(engine, undo)}`,
     );
   } catch (error) {
@@ -126,6 +130,15 @@ async function untilEnded(
       for (const line of progressLines(releaseProgress({ ...latest, Services })))
         printLine(printable(line));
   }
+}
+
+/** Returns the lines of an undo's verdict about the files that it has not restored. */
+function unrestoredFiles({ Verdict }: ReleaseJson): string[] {
+  if (Verdict === undefined) return [];
+  const Inputs = Verdict.Inputs.filter(({ Kind }) => Kind === 'file');
+  return verdictLines({ ...Verdict, Inputs })
+    .filter(({ result }) => result === 'not-applied')
+    .map(({ text }) => text);
 }
 
 function operationOf({ Stack, Number: number }: ReleaseJson, signal: AbortSignal): Operation {

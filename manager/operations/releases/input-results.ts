@@ -14,6 +14,7 @@ import { invalid } from '../../model/errors.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
 import { specOf } from './history.ts';
+import { keptBinds, keptReason } from './kept-files.ts';
 import { observe } from './observe.ts';
 
 /** How a release ends. `ready` means that it has no service left to wait for, and `stopped` that it was cancelled or superseded. */
@@ -25,11 +26,13 @@ type Outcome = Readonly<{
   reason: string;
 }>;
 
+const SHIPPED_FILES = 'shipped files at';
+
 /** The kinds of inputs, by the plan's names of the settings. */
 const KINDS: ReadonlyMap<string, InputResultJson['Kind']> = new Map([
   ['image', 'image'],
   ['config', 'file'],
-  ['shipped files at', 'file'],
+  [SHIPPED_FILES, 'file'],
   ['variable', 'variable'],
   ['secret', 'secret'],
   ['route secret', 'secret'],
@@ -46,16 +49,35 @@ export function inputResults(view: ReadView, release: Release, ending: Ending): 
       outcomeOf(view, release, entry, ending, isReplaced),
     );
     const results = new Map<string, InputResult>();
+    const kept = entry.applied ? keptBinds(view, release, entry) : [];
+    const changedTargets = new Set<string | undefined>();
     for (const key of differingKeys(base, wanted)) {
       const { setting = '', item } = wanted.get(key) ?? base.get(key) ?? {};
       const [kind, outcome] = [KINDS.get(setting), replaced.includes(key) ? ofReplaced : ofKept];
       if (kind === undefined || outcome === undefined) continue;
+      if (setting === SHIPPED_FILES) {
+        changedTargets.add(item);
+        if (outcome.result === 'applied' && kept.some(({ target }) => target === item)) continue;
+      }
       const group = `${kind} ${outcome.reason}`;
       const result = results.get(group) ?? { service: entry.name, kind, names: [], ...outcome };
       result.names.push(item ?? withoutDigest(spec?.task?.container?.image ?? ''));
       results.set(group, result);
     }
-    return [...results.values()];
+    const ofKeptFiles = kept.map((bind): InputResult => {
+      // A deployment from a project's files requests all of them. Other releases request only what they change.
+      const isRequested =
+        changedTargets.has(bind.target) || (kindOf(release) === 'deploy' && !release.isEdit);
+      return {
+        service: entry.name,
+        kind: 'file',
+        names: [...bind.paths],
+        result: 'not-applied',
+        severity: isRequested && isFatalAt(release, ending) ? 'failure' : 'warning',
+        reason: keptReason(release, bind),
+      };
+    });
+    return [...ofKeptFiles, ...results.values()];
   });
 }
 
@@ -76,6 +98,12 @@ function inputsOf(spec: ServiceSpec | undefined): Parts {
   return spec ? partsOf(viewOfStored(spec)) : new Map();
 }
 
+/** Reports whether an input that was not applied is a failure. */
+function isFatalAt(release: Release, ending: Ending): boolean {
+  // An undo keeps the changes of others, and nothing could follow its failure.
+  return ending === 'ready' ? kindOf(release) !== 'undo' : ending !== 'stopped';
+}
+
 /** `isReplaced` is whether the service's present spec lacks the input. */
 function outcomeOf(
   view: ReadView,
@@ -84,8 +112,7 @@ function outcomeOf(
   ending: Ending,
   isReplaced: boolean,
 ): Outcome {
-  // An undo keeps the changes of others, and nothing could follow its failure.
-  const isFatal = ending === 'ready' ? kindOf(release) !== 'undo' : ending !== 'stopped';
+  const isFatal = isFatalAt(release, ending);
   const missing = (reason: string, fails = isFatal): Outcome => ({
     result: 'not-applied',
     severity: fails ? 'failure' : 'warning',

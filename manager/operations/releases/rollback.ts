@@ -13,6 +13,7 @@ import { secondStackRefusals, startFirstWarnings } from './data-checks.ts';
 import type { StackFacts } from './deployment.ts';
 import { groupRenameRefusals } from './group-renames.ts';
 import { declaredSpec, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
+import { isPartlyUndone } from './kept-files.ts';
 import { mergedSpec } from './merge.ts';
 import { observe } from './observe.ts';
 import {
@@ -261,7 +262,12 @@ async function planReturn(
       warnings.push(...restored.warnings.map((warning) => `${name}: ${warning}`));
       const isSame = isEquivalent(spec, kept.spec);
       // After a failed rollback, the service has the wanted spec but does not work. New tasks show whether it does now.
-      const isRetried = isSame && target !== undefined && kept.live && isPausedByFailure(kept.live);
+      // Files that an undo has kept are also replaced only when a task starts.
+      const isRetried =
+        isSame &&
+        target !== undefined &&
+        kept.live &&
+        (isPausedByFailure(kept.live) || isPartlyUndone(files.store, newest, name));
       const action = isSame && !isRetried ? 'keep' : kept.live ? 'update' : 'create';
       // A service that is rolling back on its own needs no change, but has to become ready.
       const isWatched = action !== 'keep' || kept.live?.updateStatus?.state === 'rollback_started';
@@ -316,7 +322,10 @@ async function defaultTarget(
   // A repeated command joins the rollback in progress, instead of reverting it.
   const joined = history.find(({ number }) => number === newest.rollbackTo);
   if (joined && isRunning(newest) && kindOf(newest) === 'rollback') return joined;
-  const isModified = stateOf(newest) === 'deployed' && (await wasModified(files, actor, newest));
+  const isModified =
+    stateOf(newest) === 'deployed' &&
+    (newest.services.some(({ name }) => isPartlyUndone(files.store, newest, name)) ||
+      (await wasModified(files, actor, newest)));
   return isModified ? newest : previousRelease(files.store, history);
 }
 

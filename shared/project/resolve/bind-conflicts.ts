@@ -51,8 +51,12 @@ function planUpdate(update: BindUpdate, choices: FileChoices): Omit<BindPlan, 'r
     return { findings: [{ ...finding, isKept }], preparations: [], restarts: [] };
   }
   const conflicts = copies.flatMap((copy) =>
-    copy.conflicts.map((conflict) => {
+    copy.conflicts.flatMap((conflict) => {
       const file = source + conflict.path.slice(CONTENT_PATH.length);
+      // A choice also covers a leftover copy, because any new task can start on its node.
+      const isChosen =
+        conflict.isKept || depthOf([...choices.keep, ...choices.overwrite], file) >= 0;
+      if (copy.isLeftover && !update.addsReplicas && !isChosen) return [];
       return { ...conflict, file, copy, choice: choiceFor(conflict, file, choices) };
     }),
   );
@@ -77,7 +81,8 @@ function planUpdate(update: BindUpdate, choices: FileChoices): Omit<BindPlan, 'r
       },
     ];
   });
-  const changed = copies.filter(
+  const relevant = copies.filter(({ isLeftover }) => !isLeftover);
+  const changed = relevant.filter(
     (copy) =>
       copy.changes > 0 || conflicts.some((one) => one.copy === copy && one.choice === 'overwrite'),
   );
@@ -88,18 +93,21 @@ function planUpdate(update: BindUpdate, choices: FileChoices): Omit<BindPlan, 'r
     const fact = { check: 'bind-conflicts', source, reason: unchecked.join(', ') } as const;
     for (const service of services) findings.push({ code: 'unchecked', service, ...fact });
   }
-  const Nodes = copies.flatMap(({ nodeId }) => nodeId || []);
+  const Nodes = relevant.flatMap(({ nodeId }) => nodeId || []);
   // A strict preparation that no release consumes could fail a later restart.
   const Strict = secret !== deployed || stale.length > 0;
   const isNeeded =
     Nodes.length > 0 &&
     (Strict || changed.length > 0 || news.some(({ kind }) => kind !== 'shipped-database'));
   const version = { Source: source, Secret: secret, Databases: databases };
+  const decisions = { ...version, Keep: pathsOf('keep'), Overwrite: pathsOf('overwrite') };
+  const leftovers = unique(news.flatMap(({ copy }) => (copy.isLeftover ? copy.nodeId : [])));
   return {
     findings,
-    preparations: isNeeded
-      ? [{ ...version, Nodes, Keep: pathsOf('keep'), Overwrite: pathsOf('overwrite'), Strict }]
-      : [],
+    preparations: [
+      ...(isNeeded ? [{ ...decisions, Nodes, Strict }] : []),
+      ...(leftovers.length > 0 ? [{ ...decisions, Nodes: leftovers, Strict: false }] : []),
+    ],
     restarts: stale.length > 0 ? services : [],
   };
 }

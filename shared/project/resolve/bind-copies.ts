@@ -28,6 +28,8 @@ export type BindUpdate = BindCopies &
     /** The services that mount the volume. */
     services: readonly string[];
     databases: readonly string[];
+    /** Whether one of the services gets more replicas, which can start on the nodes with leftover copies. */
+    addsReplicas: boolean;
     /** Why the project's files cannot be shipped. `secret` is then the deployed one. */
     problem?: string;
   }>;
@@ -63,6 +65,20 @@ export function usersOfBind(specs: readonly ServiceSpecJson[], volume: string) {
   };
 }
 
+/** Reports whether one of the named services has more replicas in `after` than in `before`. */
+export function hasMoreReplicas(
+  services: readonly string[],
+  before: readonly ServiceSpecJson[],
+  after: readonly ServiceSpecJson[],
+): boolean {
+  return services.some((name) => {
+    const [from, to] = [before, after].map(
+      (specs) => specs.find(({ Name }) => Name === name)?.Mode.Replicated?.Replicas,
+    );
+    return from !== undefined && to !== undefined && to > from;
+  });
+}
+
 /** Asks the nodes what they would do with a version. A failure is a result, because the nodes never overwrite without a choice. */
 export async function compareCopies(
   api: Api,
@@ -83,13 +99,14 @@ export async function compareCopies(
       : await olderCopies(api, bindVolumeName(stack, request.Source), outdated);
   // A copy that no task uses is a leftover if another one is in use.
   const isUsed = nodes?.some(({ Copy }) => Copy.InUse);
-  const relevant = (nodes ?? []).filter(({ Copy }) => Copy.InUse !== false || !isUsed);
-  const copies = relevant
+  const isLeftover = (inUse: boolean | undefined): boolean => inUse === false && isUsed === true;
+  const copies = (nodes ?? [])
     .filter(({ Copy }) => Copy.State === 'compared')
-    .map(({ ID, Hostname, Copy: { InUse = false, Changes = 0, Conflicts = [] } }) => ({
+    .map(({ ID, Hostname, Copy: { InUse, Changes = 0, Conflicts = [] } }) => ({
       nodeId: ID,
       hostname: Hostname,
-      isInUse: InUse,
+      isInUse: InUse === true,
+      isLeftover: isLeftover(InUse),
       changes: Changes,
       conflicts: Conflicts.map(({ Path, Kind, Kept = false }) => ({
         path: Path,
@@ -97,9 +114,9 @@ export async function compareCopies(
         isKept: Kept,
       })),
     }));
-  const unchecked = relevant.flatMap(({ Hostname, Copy }) => {
+  const unchecked = (nodes ?? []).flatMap(({ Hostname, Copy }) => {
     const problem = problemOf(Copy);
-    return problem === undefined ? [] : `${Hostname} (${problem})`;
+    return problem === undefined || isLeftover(Copy.InUse) ? [] : `${Hostname} (${problem})`;
   });
   return {
     copies: [...copies, ...(older?.copies ?? [])],
@@ -137,6 +154,7 @@ async function olderCopies(
         nodeId: '',
         hostname: Hostname || ID,
         isInUse: false,
+        isLeftover: false,
         changes: state === 'written' ? 0 : 1,
         conflicts: state === 'written' ? [whole] : [],
       })),
@@ -169,7 +187,8 @@ export async function rollbackUpdates(
       Secret: secret,
       Databases: databases,
     });
-    return [{ source, secret, deployed, services, databases, ...found }];
+    const addsReplicas = hasMoreReplicas(services, before, after);
+    return [{ source, secret, deployed, services, databases, addsReplicas, ...found }];
   });
   return (await Promise.all(updates)).flat();
 }

@@ -28,6 +28,8 @@ export type BindCopy = Readonly<{
   nodeId: string;
   hostname: string;
   isInUse: boolean;
+  /** Whether tasks use only other copies. */
+  isLeftover: boolean;
   changes: number;
   conflicts: readonly Readonly<{ path: string; kind: ConflictKind; isKept: boolean }>[];
 }>;

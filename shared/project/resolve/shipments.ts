@@ -16,7 +16,7 @@ import {
 import { base64Of } from '../../text/base64.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { Step } from '../steps/steps.ts';
-import { type BindUpdate, usersOfBind } from './bind-copies.ts';
+import { type BindUpdate, hasMoreReplicas, usersOfBind } from './bind-copies.ts';
 import { type BindDecision, type BindFacts, isOfProject } from './bind-decisions.ts';
 import type { BindCopy, BindFiles } from './client.ts';
 
@@ -74,6 +74,7 @@ export async function shipmentOf(request: ShipmentRequest, context: Context): Pr
       deployed: secret,
       services,
       databases,
+      addsReplicas: false,
       copies: [],
       unchecked: [],
     };
@@ -112,14 +113,16 @@ export async function withUpdate(
     deployed,
     services: after.services,
     databases,
+    addsReplicas: hasMoreReplicas(after.services, live, services),
   };
   const isFutile = ({ changes, conflicts }: BindCopy) =>
     changes === 0 &&
     conflicts.length > 0 &&
     conflicts.every(({ kind }) => kind === 'shipped-database' || kind === 'outdated-node');
+  const relevant = copies.filter(({ isLeftover }) => !isLeftover);
   const isKept =
-    copies.length > 0 &&
-    copies.every(isFutile) &&
+    relevant.length > 0 &&
+    relevant.every(isFutile) &&
     found.unchecked.length === 0 &&
     [...after.subpaths].every((subpath) => before.subpaths.has(subpath));
   if (deployed === undefined || deployed === secret || !isKept) return { ...shipment, update };

@@ -67,9 +67,10 @@ export function seedVolume(root: string, seed: Seed): Promise<readonly string[]>
     const parts = seed.subpath.split('/');
     const [record, preparation] = [await currentRecord(root), await readPreparation(root, version)];
     const isCurrent = record?.version === version && !(preparation && record.bases?.length);
+    const earlier = isCurrent ? await openConflicts(root, record) : [];
     if (isCurrent && !(await isMissing(root, parts))) {
       if (preparation) await removePreparation(root, version);
-      return [];
+      return earlier;
     }
     const entries = await seed.read();
     // An interrupted update can have left hard links there, whose later removal would look like a change of their files.
@@ -77,7 +78,7 @@ export function seedVolume(root: string, seed: Seed): Promise<readonly string[]>
     // A deployment ships only directories if the project lacks the source, which is not a request to remove files.
     const isPlaceholder = !preparation && entries.every(({ type }) => type === 'directory');
     const isKept = isCurrent || (isPlaceholder && (await isWritten(root)));
-    const undecided = isKept ? [] : await update(root, seed, entries, record, preparation);
+    const undecided = isKept ? earlier : await update(root, seed, entries, record, preparation);
     if (await isMissing(root, parts)) {
       await staged(root, [[CONTENT_PATH, entries]], (staging) => addMissing(staging, root, parts));
       await syncFileSystem(root);
@@ -108,6 +109,15 @@ export function compareVolume(
     return { State: 'compared', Changes: merge.replacements.length, Conflicts };
   });
 }
+
+/** Returns the paths of the conflicts that the update to the volume's present version has left undecided. */
+async function openConflicts(root: string, record: ShippedRecord): Promise<string[]> {
+  if (!record.bases?.length) return [];
+  const { merge } = await compare(root, record, record.entries, record.databases ?? [], []);
+  return merge.conflicts.filter(needsChoice).map(({ path }) => path);
+}
+
+const needsChoice = ({ kind }: Conflict): boolean => kind !== 'shipped-database';
 
 /** A volume without `content` starts again, whatever was shipped before. */
 async function currentRecord(root: string): Promise<ShippedRecord | undefined> {
@@ -146,9 +156,7 @@ async function update(
   );
   const { merge, stats } = compared;
   const kept = new Set(preparation?.Keep);
-  const undecided = merge.conflicts.filter(
-    ({ path, kind }) => !kept.has(path) && kind !== 'shipped-database',
-  );
+  const undecided = merge.conflicts.filter((one) => needsChoice(one) && !kept.has(one.path));
   if (preparation?.Strict && undecided.length > 0) throw conflictError(undecided);
 
   const bases = keptBases(

@@ -1,5 +1,6 @@
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import { messageOf } from '../../../../shared/errors.ts';
+import type { KeptFile } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { databaseOf } from '../../../../shared/model/service/database-of.ts';
@@ -8,9 +9,12 @@ import { dataPathsIn } from '../../../../shared/model/volume/database-paths.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import { unpack } from '../../../../shared/shipped/io/package.ts';
 import type { ContainerConfig, ContainerMount, Runtime } from '../../runtime/types.ts';
-import type { ShippedFiles, ShippedSecret } from '../types.ts';
+import type { ShippedFiles, ShippedSecret, Unpacked } from '../types.ts';
 import { MemoryCopies } from './memory-copies.ts';
 import { seedVolume } from './seeded-volume.ts';
+
+/** Limits the size of a task's status. */
+const MAX_KEPT_FILES_PER_MOUNT = 20;
 
 export type ShippedMountsDeps = Readonly<{
   /** A directory in the run directory, for the exclusive use of this object. */
@@ -39,9 +43,10 @@ export class ShippedMounts implements ShippedFiles {
     config: ContainerConfig,
     secrets: readonly ShippedSecret[],
     signal: AbortSignal,
-  ): Promise<readonly ContainerMount[]> {
+  ): Promise<Unpacked> {
     const added: ContainerMount[] = [];
-    for (const { id, name, target, value, blobDigest } of secrets) {
+    const keptFiles: KeptFile[] = [];
+    for (const { id, name, source: bindSource, target, value, blobDigest } of secrets) {
       const read = () => unpack(value, () => this.#deps.readBlob(blobDigest, taskId, signal));
       const volume = seededRootOf(config.mounts.find((mount) => mount.target === target));
       if (volume !== undefined) await requireTreeResponding(volume.root, { signal });
@@ -53,6 +58,8 @@ export class ShippedMounts implements ShippedFiles {
           const fields = { volume: volume.name, task: taskId, conflicts: kept.length };
           if (kept.length > 0)
             this.#deps.log.warn('kept written files instead of their shipped version', fields);
+          for (const path of kept.slice(0, MAX_KEPT_FILES_PER_MOUNT))
+            keptFiles.push({ target, path: bindSource + path.slice(CONTENT_PATH.length) });
           return;
         }
         const source = await this.#memory.ensure(id, read);
@@ -60,7 +67,7 @@ export class ShippedMounts implements ShippedFiles {
         added.push({ ...READ_ONLY_BIND, source, target });
       }, signal);
     }
-    return added;
+    return { mounts: added, kept: keptFiles };
   }
 
   async release(containerId: string): Promise<void> {

@@ -205,6 +205,18 @@ export interface IncompleteData {
   paths: string[];
 }
 
+export interface KeptFiles {
+  /** Up to 20 for each mount. */
+  files: KeptFile[];
+}
+
+export interface KeptFile {
+  /** The target of the mount. */
+  target: string;
+  /** Relative to the project, such as `./src/app.conf`. */
+  path: string;
+}
+
 export interface TaskStatus {
   atMs: number;
   state: TaskState;
@@ -260,7 +272,14 @@ export interface TaskStatus {
     | StoredReason
     | undefined;
   /** The `at_ms` of the first status in which a RUNNING task was `healthy`. The leader sets it, and an older one drops it. */
-  readyAtMs?: number | undefined;
+  readyAtMs?:
+    | number
+    | undefined;
+  /**
+   * Set if files of a writable bind lacked the task's version when its container was created, because of conflicts
+   * that no deployment had decided.
+   */
+  keptFiles?: KeptFiles | undefined;
 }
 
 /** The code of a text in another field. Read it only through shared/reasons, which lists the codes. */
@@ -3030,6 +3049,128 @@ export const IncompleteData: MessageFns<IncompleteData> = {
   },
 };
 
+function createBaseKeptFiles(): KeptFiles {
+  return { files: [] };
+}
+
+export const KeptFiles: MessageFns<KeptFiles> = {
+  encode(message: KeptFiles, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.files) {
+      KeptFile.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptFiles {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptFiles();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.files.push(KeptFile.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<KeptFiles>): KeptFiles {
+    return KeptFiles.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<KeptFiles>): KeptFiles {
+    const message = createBaseKeptFiles();
+    message.files = object.files?.map((e) => KeptFile.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseKeptFile(): KeptFile {
+  return { target: "", path: "" };
+}
+
+export const KeptFile: MessageFns<KeptFile> = {
+  encode(message: KeptFile, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.target !== "") {
+      writer.uint32(10).string(message.target);
+    }
+    if (message.path !== "") {
+      writer.uint32(18).string(message.path);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptFile {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptFile();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.path = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<KeptFile>): KeptFile {
+    return KeptFile.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<KeptFile>): KeptFile {
+    const message = createBaseKeptFile();
+    message.target = object.target ?? "";
+    message.path = object.path ?? "";
+    return message;
+  },
+};
+
 function createBaseTaskStatus(): TaskStatus {
   return {
     atMs: 0,
@@ -3048,6 +3189,7 @@ function createBaseTaskStatus(): TaskStatus {
     incompleteData: undefined,
     reason: undefined,
     readyAtMs: undefined,
+    keptFiles: undefined,
   };
 }
 
@@ -3100,6 +3242,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.readyAtMs !== undefined) {
       writer.uint32(240).int64(message.readyAtMs);
+    }
+    if (message.keptFiles !== undefined) {
+      KeptFiles.encode(message.keptFiles, writer.uint32(250).fork()).join();
     }
     return writer;
   },
@@ -3245,6 +3390,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.readyAtMs = longToNumber(reader.int64());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.keptFiles = KeptFiles.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3290,6 +3443,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
       ? StoredReason.fromPartial(object.reason)
       : undefined;
     message.readyAtMs = object.readyAtMs ?? undefined;
+    message.keptFiles = (object.keptFiles !== undefined && object.keptFiles !== null)
+      ? KeptFiles.fromPartial(object.keptFiles)
+      : undefined;
     return message;
   },
 };

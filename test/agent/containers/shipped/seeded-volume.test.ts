@@ -62,6 +62,7 @@ for (const [script, conflict, expected] of [
     t.deepEqual(files(), expected);
     // The conflict stays until someone decides it.
     t.deepEqual(await conflicts(), paths);
+    t.deepEqual(await seed('2', SECOND), paths);
     await prepare('2', { Overwrite: paths });
     t.deepEqual(await seed('2', SECOND), []);
     t.deepEqual(files(), conflict ? SECOND : expected);

@@ -1,9 +1,9 @@
 // Tests the verdicts of releases, with the real runner on fake hosts.
 import anyTest, { type TestFn } from 'ava';
 import { storedVerdict } from '../../../../manager/operations/releases/verdict.ts';
-import { updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
-import { InputResult, type Release } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { InputResult, type Release, Secret } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
 const test = anyTest as TestFn<StackFixture>;
@@ -157,4 +157,69 @@ test('a release stores no verdict while a manager is older', async (t) => {
   const description = { ...manager.description, features };
   world.cluster.commit('test', [updateAction('node', { ...manager, description })]);
   t.like(await world.deploy([spec('web', 'web')]), { state: 'deployed', verdict: undefined });
+});
+
+/** Stores two versions of shipped files, and returns a function that builds a spec with one of them.
+ * The tasks of the versions in `conflicting` report a kept file. */
+async function withBind(world: StackFixture, conflicting: Set<string>) {
+  const usual = world.cluster.behaviorOf;
+  const keptFiles = { files: [{ target: '/app', path: './src/conf' }] };
+  world.cluster.behaviorOf = (task) => {
+    const version = task.spec?.container?.secrets[0]?.secretName.split('.')[1] ?? '';
+    return { ...usual(task), ...(conflicting.has(version) && { keptFiles }) };
+  };
+  const secrets = ['v1', 'v2'].map((version) =>
+    Secret.fromPartial({
+      id: version.padEnd(25, '0'),
+      spec: { name: `shop_bind.${version}`, data: Buffer.from(version) },
+    }),
+  );
+  world.cluster.commit(
+    'test',
+    secrets.map((one) => createAction('secret', one)),
+  );
+  await world.cluster.run(100);
+  return (version: string, image = 'web') => {
+    const secret = {
+      secretId: version.padEnd(25, '0'),
+      secretName: `shop_bind.${version}`,
+      file: { name: '/app', uid: '0', gid: '0', mode: 0o444 },
+    };
+    const task = { container: { image, secrets: [secret] } };
+    return spec('web', image, { task, update: { order: 'stop-first', monitorNs: 100e6 } });
+  };
+}
+
+test('a file that a node has kept fails the release, and is not recorded as applied', async (t) => {
+  const world = t.context;
+  const web = await withBind(world, new Set(['v2']));
+  t.deepEqual(
+    inputsOf(await world.deploy([web('v1')]))?.at(-1),
+    'shop_web file /app: applied none',
+  );
+  const release = await world.deploy([web('v2')]);
+  t.is(release.state, 'failed');
+  t.deepEqual(inputsOf(release), ['shop_web file ./src/conf: not-applied failure']);
+  t.regex(release.message, /deploy with --overwrite-file \.\/src\/conf/);
+  // After --keep-file, the running task still has its report.
+  t.is(
+    (await world.deploy([{ ...web('v2'), labels: { ...web('v2').labels, a: '1' } }])).state,
+    'deployed',
+  );
+});
+
+test('an undo names a file that it has not restored, and a rollback completes the undo', async (t) => {
+  const world = t.context;
+  const conflicting = new Set<string>();
+  const web = await withBind(world, conflicting);
+  await world.deploy([web('v1')]);
+  conflicting.add('v1');
+  const undo = await world.deploy([web('v2', 'bad')], { atomic: true });
+  t.like(undo, { kind: 'undo', state: 'deployed' });
+  t.is(inputsOf(undo)?.[0], 'shop_web file ./src/conf: not-applied warning');
+  t.regex(undo.verdict?.inputs[0]?.reason ?? '', /rollback shop --overwrite-file \.\/src\/conf/);
+  conflicting.clear();
+  const rollback = await world.rollBack();
+  t.like(rollback, { kind: 'rollback', state: 'deployed', services: [{ action: 'update' }] });
+  t.deepEqual(inputsOf(rollback), []);
 });

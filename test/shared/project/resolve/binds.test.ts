@@ -503,7 +503,29 @@ test('a conflict is refused until the longest matching path decides it', async (
   );
   const decided = await plan({ copies }, { keep: ['.'], overwrite: ['./data/conf/'] });
   t.deepEqual(decided.refusals, []);
-  t.like(decided.preparations, [{ Keep: ['content/a'], Overwrite: ['content/conf/b'] }]);
+  const paths = { Keep: ['content/a', 'content/stale'], Overwrite: ['content/conf/b'] };
+  t.like(decided.preparations, [
+    { ...paths, Nodes: ['n1'], Strict: true },
+    { ...paths, Nodes: ['n2'], Strict: false },
+  ]);
+});
+
+test('a conflict in an idle copy is refused only if the service gets more replicas', async (t) => {
+  const { resolve, shell } = project(t, 'mkdir src; echo 1 >src/conf');
+  const web = (replicas: number) => ({ web: { volumes: ['./src:/app'], deploy: { replicas } } });
+  const { live } = await resolve(web(1));
+  shell('echo 2 >src/conf');
+  const copies = [compared(1), { ...compared(0, 'file conf'), InUse: false }];
+  const plan = async (replicas: number) => {
+    const { shipments } = await resolve(web(replicas), { live, copies });
+    return planBinds(
+      shipments.flatMap(({ update }) => update ?? []),
+      NO_CHOICES,
+    );
+  };
+  const same = await plan(1);
+  t.deepEqual([same.refusals, same.preparations.map(({ Nodes }) => Nodes)], [[], [['n1']]]);
+  t.regex((await plan(3)).refusals.join(), /on n2 have changed \.\/src\/conf/);
 });
 
 test("a database is never overwritten, and the project's own copy of it restarts nothing", async (t) => {

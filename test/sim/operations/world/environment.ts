@@ -21,6 +21,7 @@ import type {
   NodeDescription,
   Task,
   TaskState,
+  TaskStatus,
   Volume,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
@@ -46,6 +47,8 @@ export type Behavior = Readonly<{
   pullMs: number;
   readyMs: number;
   stopMs: number;
+  /** The files of binds that the task reports as not updated. */
+  keptFiles?: TaskStatus['keptFiles'];
   end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
 }>;
 

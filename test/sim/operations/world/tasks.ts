@@ -71,7 +71,8 @@ export class Tasks {
           : undefined;
       // Like the agent, the model keeps a task's reports in order after a step of the clock.
       const atMs = Math.max(clock.now(), state === stored ? (task.status?.atMs ?? 0) : 0);
-      const status = TaskStatus.fromPartial({ state, healthy, err, atMs, container });
+      const { keptFiles } = this.#world.behaviorOf(task);
+      const status = TaskStatus.fromPartial({ state, healthy, err, atMs, container, keptFiles });
       reports.push(taskStatusAction(task.id, status));
     }
     return reports;
