@@ -123,6 +123,14 @@ test.serial('a file that a node has kept is named by the plan or by the verdict'
   });
   await stack('rollback', 'kept', 'kept', '--overwrite-file=./src/conf');
   t.deepEqual(await inAll(1, 'cat /app/conf'), ['c2']);
+
+  // Two rollbacks of the service leave a conflict in the version of the newest release.
+  await deploy('c3', 1);
+  await cluster.ok(cluster.host(1), 'service rollback -q kept_web');
+  await inAll(1, 'echo task >/app/conf');
+  await cluster.ok(cluster.host(1), 'service rollback -q kept_web');
+  t.notRegex(await deploy('c3', 1, '--overwrite-file=src/conf'), /unchanged/);
+  t.deepEqual(await inAll(1, 'cat /app/conf'), ['c3']);
 });
 
 test.serial('project files reach the tasks, and a deployment never overwrites data', async (t) => {

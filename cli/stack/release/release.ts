@@ -35,7 +35,8 @@ export async function release(
       : [];
   for (const { kind, objects } of options.detach ? [] : change.outdated)
     await removeUnused(engine, kind, objects);
-  return { stack, ended, newest };
+  // A restart for outdated files changes no spec, so the managers record no release for it.
+  return { stack, ended, newest: change.binds.restarts.length > 0 ? undefined : newest };
 }
 
 /** Returns undefined if the cluster has no releases, or if the stack already matches its newest release. */

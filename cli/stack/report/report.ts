@@ -22,7 +22,7 @@ export type Outcome = Readonly<{
   stack: string;
   /** The release that has succeeded, or that the command no longer follows. Undefined if none was recorded. */
   ended: ReleaseJson | undefined;
-  /** Without `ended`, the release that the stack still matches. */
+  /** Without `ended`, the release since which the stack is unchanged. */
   newest?: ReleaseJson | undefined;
 }>;
 
