@@ -8,7 +8,7 @@ import { type FileChoices, prepareBinds } from '../../shared/project/resolve/bin
 import type { Engine } from '../engine/io/engine.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';
-import { printLine } from '../output/io/output.ts';
+import { printLine, warn } from '../output/io/output.ts';
 import { asLines, type Styled } from '../terminal/styled.ts';
 import { type Consent, planText, printPlan, reviewPlan } from './ask/review.ts';
 import { differenceText } from './diff.ts';
@@ -56,6 +56,7 @@ async function planAndAsk(
       signal: engine.signal,
     },
   );
+  for (const note of binds.notes) warn(note);
   const { facts, ...plan } = await readPlan(engine, change);
   const findings = [...plan.findings, ...binds.findings];
   const review = { stack, findings, isBrief: !reporting.isVerbose };

@@ -131,6 +131,7 @@ test.serial('a file that a node has kept is named by the plan or by the verdict'
   await cluster.ok(cluster.host(1), 'service rollback -q kept_web');
   t.notRegex(await deploy('c3', 1, '--overwrite-file=src/conf'), /unchanged/);
   t.deepEqual(await inAll(1, 'cat /app/conf'), ['c3']);
+  t.regex(await deploy('c3', 1, '--overwrite-file=src/conf'), /src\/conf has no effect/);
 });
 
 test.serial('project files reach the tasks, and a deployment never overwrites data', async (t) => {

@@ -192,7 +192,7 @@ export async function stackChange(
     difference: () => differenceOf(...withVolumes(kept, after, liveVolumes), stack, variables),
     ...notesOf(loaded, {
       changed: new Set(steps.map(({ name }) => name)),
-      ofFiles: files.notes,
+      ofFiles: [...files.notes, ...binds.notes],
       ofOtherObjects: [...volumes.notes, ...existingNetworkNotes(after.networks, networks)],
     }),
     services: [...inFile],

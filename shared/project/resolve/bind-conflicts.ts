@@ -20,6 +20,8 @@ export type BindPlan = Readonly<{
   findings: readonly Finding[];
   /** A message for each set of conflicts without a choice. */
   refusals: readonly string[];
+  /** A warning for each value of `--overwrite-file` that matches no conflict. */
+  notes: readonly string[];
   /** The requests that the nodes must receive before the release starts. */
   preparations: readonly BindPreparationJson[];
   /** The services that need new tasks for their files, although their specs have the right version. */
@@ -35,15 +37,27 @@ export function planBinds(updates: readonly BindUpdate[], choices: FileChoices):
   const open = findings
     .filter((one) => one.code === 'bind-conflict' || one.code === 'bind-unshipped')
     .filter((one) => (one.code === 'bind-conflict' ? !one.choice : !one.isKept));
+  const files = findings.flatMap((one) => (one.code === 'bind-conflict' ? one.files : []));
+  const unused = choices.overwrite.filter((path) =>
+    files.every((file) => depthOf([path], file) < 0),
+  );
   return {
     findings,
+    notes: unused.map((path) =>
+      printable(
+        `--overwrite-file ${path} has no effect, because the plan has found no conflict there. A file that only tasks have changed, or that --keep-file has kept, stays until it changes in the project. To replace such a file, edit it and deploy with this flag`,
+      ),
+    ),
     refusals: open.map((one) => `${findingText(one)}. ${printable(conflictRemedy(one))}`),
     preparations: plans.flatMap((one) => one.preparations),
     restarts: [...new Set(plans.flatMap((one) => one.restarts))],
   };
 }
 
-function planUpdate(update: BindUpdate, choices: FileChoices): Omit<BindPlan, 'refusals'> {
+function planUpdate(
+  update: BindUpdate,
+  choices: FileChoices,
+): Omit<BindPlan, 'refusals' | 'notes'> {
   const { source, secret, deployed, services, databases, copies, unchecked } = update;
   if (update.problem !== undefined) {
     const isKept = depthOf(choices.keep, source) >= 0;

@@ -510,6 +510,14 @@ test('a conflict is refused until the longest matching path decides it', async (
   ]);
 });
 
+test('a path to overwrite that matches no conflict causes a warning', async (t) => {
+  const { plan } = await edited(t);
+  const copies = [compared(0, 'file a')];
+  const { notes } = await plan({ copies }, { overwrite: ['data/a', 'data/kept'] });
+  t.is(notes.length, 1);
+  t.regex(notes.join(), /^--overwrite-file data\/kept has no effect/);
+});
+
 test('a conflict in an idle copy is refused only if the service gets more replicas', async (t) => {
   const { resolve, shell } = project(t, 'mkdir src; echo 1 >src/conf');
   const web = (replicas: number) => ({ web: { volumes: ['./src:/app'], deploy: { replicas } } });
