@@ -16,7 +16,7 @@ import { existingNetworkNotes } from '../../../shared/project/resolve/existing-n
 import { heldImagesOf } from '../../../shared/project/resolve/image-choice.ts';
 import { withLiveSettings } from '../../../shared/project/resolve/live-settings.ts';
 import type { ReplicationSteps } from '../../../shared/project/resolve/replication.ts';
-import { skippedInputsOf } from '../../../shared/project/resolve/skipped-inputs.ts';
+import { skippedInputsOf, skippedLinksOf } from '../../../shared/project/resolve/skipped-inputs.ts';
 import { type DifferenceLine, differenceOf } from '../../../shared/project/steps/io/difference.ts';
 import { changesService } from '../../../shared/project/steps/release.ts';
 import { recordingMeaning, type Step, stepsBetween } from '../../../shared/project/steps/steps.ts';
@@ -129,7 +129,10 @@ export async function stackChange(
     storage.shipments.flatMap(({ update }) => update ?? []),
     loaded.fileChoices,
   );
-  const skipped = skippedInputsOf(wanted, binds.findings);
+  const skipped = [
+    ...skippedInputsOf(wanted, binds.findings),
+    ...skippedLinksOf(storage.shipments, wanted.services),
+  ];
   const updated = withRestarts(
     steps,
     binds.restarts.filter((name) => specs.some(({ Name }) => Name === name)),

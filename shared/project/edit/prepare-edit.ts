@@ -351,7 +351,7 @@ export class EditPreparer {
     return {
       isRemote: false,
       exists: (path) => paths.includes(path),
-      read: () => ({ entries: [emptyDirectory('')], notes: [] }),
+      read: () => ({ entries: [emptyDirectory('')], notes: [], omittedLinks: [] }),
       pack: this.#hashes.pack,
       deployedSecret: (source) =>
         this.#deployed.files.secret.find(

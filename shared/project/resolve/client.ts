@@ -18,6 +18,8 @@ export type LocalFiles = Readonly<{
   entries: readonly ShippedEntry[];
   /** Describes each file that is omitted or changed. */
   notes: readonly string[];
+  /** The links that are omitted because they leave the source, as paths in the source. */
+  omittedLinks: readonly string[];
 }>;
 
 /** A node before version 0.7.0 applies no file to a written volume, which is a conflict of the kind `outdated-node`. */

@@ -27,6 +27,8 @@ export type Shipment = Readonly<{
   package?: ShippedPackage;
   /** The files of a writable bind whose source is in the project. */
   entries?: readonly ShippedEntry[];
+  /** The links that are omitted because they leave the source, as paths in the source. */
+  omittedLinks?: readonly string[];
   /** The result of `withUpdate`. */
   update?: BindUpdate;
   notes: readonly string[];
@@ -138,7 +140,7 @@ async function packed(
   const local =
     isOfProject(decision) && files.exists(root)
       ? files.read(directory, root, hollow)
-      : { entries: [emptyDirectory('')], notes: [] };
+      : { entries: [emptyDirectory('')], notes: [], omittedLinks: [] };
   const paths = [...mounted, ...hollow].map((path) => below(root, path)).sort();
   const entries = withDirectories(local.entries, paths);
   const made = await files.pack(entries, `${stack} ${source}`);
@@ -147,7 +149,8 @@ async function packed(
     ...local.notes.slice(0, MAX_LISTED_NOTES),
     ...(more > 0 ? [`${more} more files of ${source} are omitted or changed`] : []),
   ];
-  return { source, secret: `${stack}_bind.${made.version}`, package: made, entries, notes };
+  const secret = `${stack}_bind.${made.version}`;
+  return { source, secret, package: made, entries, omittedLinks: local.omittedLinks, notes };
 }
 
 /** Adds a directory for each of the paths that is missing, unless a file or link is in its way. */

@@ -1,8 +1,10 @@
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { withoutDigest } from '../../docker/reference.ts';
 import type { Finding } from '../plan/findings.ts';
 import type { SkippedInput } from '../verdict/inputs.ts';
 import type { ConvertedStack } from './converter.ts';
 import type { ImageChoice } from './image-choice.ts';
+import type { Shipment } from './shipments.ts';
 
 const HOLDS = { data: 'an upgrade can convert data', policy: 'the pull policy keeps it' };
 const CLI_REMEDY =
@@ -17,6 +19,30 @@ export function skippedInputsOf(
     ...[...images].flatMap(([service, choice]) => skippedImage(service, choice) ?? []),
     ...ofBinds.flatMap(skippedFiles),
   ];
+}
+
+/** Returns the links that the services do not get, because the links leave their bind's source. */
+export function skippedLinksOf(
+  shipments: readonly Shipment[],
+  services: readonly ServiceSpecJson[],
+): SkippedInput[] {
+  return shipments.flatMap(({ source, secret, omittedLinks = [] }) => {
+    if (omittedLinks.length === 0) return [];
+    const name = firstOf(omittedLinks.map((path) => `${source}/${path}`));
+    const reason = `a link that leaves ${source} is not shipped`;
+    return services
+      .filter(({ TaskTemplate }) =>
+        TaskTemplate.ContainerSpec?.Secrets?.some(({ SecretName }) => SecretName === secret),
+      )
+      .map(
+        ({ Name }): SkippedInput => ({ service: Name, kind: 'file', name, result: 'held', reason }),
+      );
+  });
+}
+
+/** Names the first file, and counts the others. */
+function firstOf([first = '', ...others]: readonly string[]): string {
+  return others.length === 0 ? first : `${first} and ${others.length} more`;
 }
 
 /** A conflict without a choice, and an unshipped bind that is not kept, are omitted because `planBinds` refuses them. */
@@ -34,8 +60,7 @@ function skippedFiles(finding: Finding): SkippedInput[] {
       `the deployed version is kept: ${finding.reason}`,
     );
   if (finding.code !== 'bind-conflict' || finding.choice !== 'keep') return [];
-  const [first = '', ...others] = finding.files;
-  const name = others.length === 0 ? first : `${first} and ${others.length} more`;
+  const name = firstOf(finding.files);
   return held(finding.services, name, `the tasks' version on ${finding.nodes.join(', ')} is kept`);
 }
 

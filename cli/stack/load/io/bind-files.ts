@@ -38,6 +38,7 @@ function existsLocally(mountPath: string): boolean {
 function readLocalFiles(directory: string, root: string, hollow: readonly string[]): LocalFiles {
   const found: (Omit<ShippedEntry, 'data'> & { read: () => Uint8Array })[] = [];
   const notes: string[] = [];
+  const omittedLinks: string[] = [];
   let sizeBytes = 0;
   const visit = (file: string, path: string): void => {
     const stats = lstatSync(file);
@@ -56,7 +57,10 @@ function readLocalFiles(directory: string, root: string, hollow: readonly string
       notes.push(`${shown} is not shipped, because it is a device, socket or pipe`);
     } else if (isLinkInside(path, linkTargetOf(file).toString())) {
       found.push({ ...entry, type: 'link', read: () => linkTargetOf(file) });
-    } else notes.push(`${shown} is not shipped, because it is a link that leaves ${root}`);
+    } else {
+      omittedLinks.push(path);
+      notes.push(`${shown} is not shipped, because it is a link that leaves ${root}`);
+    }
     if (sizeBytes > MAX_SHIPPED_BYTES || found.length > MAX_SHIPPED_ENTRIES) {
       const limit = `${MAX_SHIPPED_BYTES >> 20} MiB and ${MAX_SHIPPED_ENTRIES} files`;
       throw invalid(
@@ -75,7 +79,8 @@ function readLocalFiles(directory: string, root: string, hollow: readonly string
       throw invalid(root, `a link leads outside of the project, to ${real}`);
     visit(real, '');
     // Read the content last, so that files beyond the limit are refused quickly.
-    return { entries: found.map(({ read, ...entry }) => ({ ...entry, data: read() })), notes };
+    const entries = found.map(({ read, ...entry }) => ({ ...entry, data: read() }));
+    return { entries, notes, omittedLinks };
   } catch (error) {
     if (isShoalError(error)) throw error;
     const { path = root } = error as NodeJS.ErrnoException;

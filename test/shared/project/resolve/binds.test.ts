@@ -23,6 +23,7 @@ import {
 import { compareCopies, rollbackUpdates } from '../../../../shared/project/resolve/bind-copies.ts';
 import { StackBinds } from '../../../../shared/project/resolve/binds.ts';
 import { separateCopyNotes } from '../../../../shared/project/resolve/place-groups.ts';
+import { skippedLinksOf } from '../../../../shared/project/resolve/skipped-inputs.ts';
 import { socketNotes } from '../../../../shared/project/resolve/socket-notes.ts';
 import { unpack } from '../../../../shared/shipped/io/package.ts';
 
@@ -730,4 +731,13 @@ test('a rollback compares a bind that has its version only if it updates the ser
     planBinds(await rollbackUpdates(api as never, 'app', live, live, updated), NO_CHOICES).refusals;
   t.deepEqual(await refusals([]), []);
   t.regex((await refusals(['app_web'])).join(), /--overwrite-file \.\/src\/run\.sh/);
+});
+
+test('a link that leaves its source is a held input of the services that mount the source', async (t) => {
+  const { resolve } = project(t, 'mkdir conf; ln -s ../../outside conf/site');
+  const { shipments, live } = await resolve({ web: { volumes: ['./conf:/conf:ro'] }, db: {} });
+  t.deepEqual(
+    skippedLinksOf(shipments, live).map(({ service, name, result }) => [service, name, result]),
+    [['app_web', './conf/site', 'held']],
+  );
 });
