@@ -5,6 +5,7 @@ import { withRecords } from '../../../../manager/autoscaler/routed/report.ts';
 import { withStep } from '../../../../manager/autoscaler/routed/step.ts';
 import type { RouteWindow, Situation } from '../../../../manager/autoscaler/routed/windows.ts';
 import { CapacityState } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings } from '../../../../shared/model/autoscale/settings.ts';
 
 const NOW_MS = 1_000_000;
@@ -29,7 +30,7 @@ function situation(answered: Partial<typeof LENGTHS_MS> = {}, waiting = 50): Sit
   return {
     ...{ replicas: 4, ready: 4, maxReplicas: 4, nowMs: NOW_MS, updating: false, isFlood: false },
     ...{ isLatency: true, target: 800, slowMs: 800, missBudget: 0.05, warmupMs: 10_000 },
-    rules: parsed.spec,
+    rules: withAutoscaleDefaults(parsed.spec),
     windows: { ...windows, ...(waiting > 0 && { queue }) },
     current: windows.stable,
   };
