@@ -52,7 +52,6 @@ const advised = (advice: string, names: string, flag: Pick<ComposeFlag, 'value'>
 
 /** The flags of `docker compose up` that also apply to a preview. */
 const CHANGES: ComposeFlags = {
-  build: ALWAYS,
   'remove-orphans': { becomes: () => ['--prune'] },
   'quiet-pull': ALWAYS,
 };

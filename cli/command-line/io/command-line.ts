@@ -112,18 +112,50 @@ export function inOwnSyntax(
   return withoutComposeFlags(args, { path, command }, nameIndexes);
 }
 
+/** The name that a command line contains. `nameIndexes` are the positions of its words, and `words` are all positional arguments. */
+type CommandName = Readonly<{
+  path: string;
+  command: Command | undefined;
+  isHelp: boolean;
+  nameIndexes: number[];
+  words: string[];
+}>;
+
 /** Finds the name in a command line, and splits the line into tokens according to the flags of that command. */
 export function splitCommandLine(args: readonly string[], commands: readonly NamedCommand[]) {
   const all = flagsOf(commands);
-  const positionals = tokensOf(args, all).filter((token) => token.kind === 'positional');
+  const usual = findName(args, all, commands);
+  // A flag such as `--build` takes a value only in some commands.
+  const other = usual.command
+    ? usual
+    : findName(args, { ...all, ...valueFlagsOf(commands) }, commands);
+  const name = other.command ? other : usual;
+  const { command } = name;
+  // The command's own flags come first, because the first declaration of a short form applies.
+  const own = { ...command?.flags, ...GLOBAL_FLAGS };
+  const known = command?.passesAfter === undefined ? { ...own, ...all, ...own } : own;
+  return { ...name, tokens: tokensOf(args, known) };
+}
+
+function findName(
+  args: readonly string[],
+  flags: FlagSyntax,
+  commands: readonly NamedCommand[],
+): CommandName {
+  const positionals = tokensOf(args, flags).filter((token) => token.kind === 'positional');
   const isHelp = positionals[0]?.value === 'help';
   const words = positionals.slice(Number(isHelp)).map(({ value }) => value);
   const { path, command, length } = lookUp(words, commands);
   const nameIndexes = positionals.slice(0, Number(isHelp) + length).map(({ index }) => index);
-  // The command's own flags come first, because the first declaration of a short form applies.
-  const own = { ...command?.flags, ...GLOBAL_FLAGS };
-  const known = command?.passesAfter === undefined ? { ...own, ...all, ...own } : own;
-  return { path, command, isHelp, nameIndexes, words, tokens: tokensOf(args, known) };
+  return { path, command, isHelp, nameIndexes, words };
+}
+
+/** Returns the flags that take a value in at least one command without `passesAfter`. */
+function valueFlagsOf(commands: readonly NamedCommand[]): FlagSyntax {
+  const declared = commands.flatMap(({ command }) =>
+    command.passesAfter === undefined ? Object.entries(command.flags ?? {}) : [],
+  );
+  return Object.fromEntries(declared.filter(([, { value }]) => value !== undefined));
 }
 
 /**

@@ -41,6 +41,10 @@ export const LOAD_FLAGS = {
       'Path of a Compose file, or "-" for standard input. Later files override earlier ones (default: compose.yaml)',
   },
   profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
+  build: {
+    about:
+      'Build every service that has a build section, even if its "image" names a version that already exists',
+  },
   prune: { about: 'Remove services that are no longer in the Compose files' },
   'accept-changes': {
     about:

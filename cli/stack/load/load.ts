@@ -58,6 +58,8 @@ type LoadOptions = Readonly<{
   prune: boolean;
   /** Gives all services the newest meaning, including those that were deployed with an older one. */
   acceptChanges: boolean;
+  /** Also builds the services that could use a published image. */
+  buildsAll?: boolean;
   fileChoices?: FileChoices;
 }>;
 
@@ -99,6 +101,7 @@ export async function load(
     imageRules: { ...parseImageRules(flags.pull, flags['resolve-image'], Date.now()), keepsTags },
     prune: flags.prune ?? false,
     acceptChanges: flags['accept-changes'] ?? false,
+    buildsAll: flags.build ?? false,
     fileChoices: fileChoicesOf(flags),
   });
 }
@@ -107,18 +110,21 @@ export async function load(
 export async function resolveProject(
   engine: Engine,
   source: ProjectFiles,
-  { stack, imageRules, prune, acceptChanges, fileChoices = NO_CHOICES }: LoadOptions,
+  { stack, imageRules, prune, acceptChanges, buildsAll, fileChoices = NO_CHOICES }: LoadOptions,
 ): Promise<LoadedStack> {
   const readServices = () => servicesIn(engine)(stack);
   const specsOf = (all: readonly ServiceJson[]) => all.map(({ Spec }) => withDeclaredMounts(Spec));
   const [live, features] = await Promise.all([readServices(), clusterFeatures(engine)]);
   const specs = specsOf(live);
-  const published = await publishedServices(
-    source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
-    stack,
-    specs,
-    (image, policy) => imageExists(engine, image, imageRules.pull ?? policy),
-  );
+  // A later deployment builds these services too, because they then run a built image.
+  const published = buildsAll
+    ? new Set<string>()
+    : await publishedServices(
+        source.load(acceptChanges ? ALL_COMPOSE : deployedMeanings(specs, stack), stack),
+        stack,
+        specs,
+        (image, policy) => imageExists(engine, image, imageRules.pull ?? policy),
+      );
   const projectOf = (meaningOf: MeaningOf) =>
     withoutBuilds(source.load(meaningOf, stack), published);
   const files: BindFiles = {

@@ -40,7 +40,7 @@ export function notesOf(
   const { stack, project, meanings, builds, specs } = loaded;
   const { services, storage } = loaded.wanted;
   const unbuilt = [...loaded.published].map(
-    (name) => `${name} uses its image and is not built: to build it, set pull_policy: build`,
+    (name) => `${name} uses its image and is not built: to build it, deploy with --build`,
   );
   const sockets = socketNotes(services).map(printable);
   const traefik = traefikNotes(stack, services).map(printable);

@@ -19,7 +19,8 @@ function read(line: string) {
 type Row = readonly [spellings: string, expected: object | string];
 
 const UP: readonly Row[] = [
-  ['--build,--wait,--quiet-pull,--wait-timeout 0', {}],
+  ['--build', { build: true }],
+  ['--wait,--quiet-pull,--wait-timeout 0', {}],
   ['--no-color', { 'no-color': true }],
   ['-d,--detach', { detach: true }],
   ['-d --wait,--wait --detach', {}],

@@ -1,12 +1,14 @@
 // Tests which images and replica counts a deployment leaves alone, with the real control plane.
 
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { CLI } from '../../../support/cli.ts';
 import { type Docker, EngineHost } from '../../../support/engine-host.ts';
+import { BUILT_ID } from '../../../support/fake-builder.ts';
+import { imageFixture } from '../../../support/fake-host.ts';
 
 let host: EngineHost;
 /** The digit that fills the digest of every tag. The registry refuses all requests if it is undefined. */
@@ -136,5 +138,25 @@ test.serial(
       /^Release 2: deployed, not fully checked\n {2}Not checked: image/m,
     );
     t.like(await deploy('outage', web('3'), '--pull', 'missing'), { code: 0 });
+  },
+);
+
+test.serial(
+  '--build replaces an existing image, and later deployments keep building',
+  async (t) => {
+    await mkdir(join(host.folder, 'app'));
+    await writeFile(join(host.folder, 'app', 'Dockerfile'), 'FROM scratch\n');
+    const built = imageFixture({ id: BUILT_ID, tags: ['acme/site:abababababab'] });
+    host.images.images.set(built.id, built);
+    const web = { image: 'acme/site:1', build: 'app' };
+    const imageOf = () => specOf('built_web')?.task?.container?.image ?? '';
+    build = 'a';
+    t.regex((await deploy('built', { web })).stderr, /web uses its image and is not built/);
+    t.regex(imageOf(), /^acme\/site:1@/);
+    for (const flags of [['--build'], []]) {
+      const { code, stderr } = await deploy('built', { web }, ...flags);
+      t.is(code, 0, stderr);
+      t.regex(imageOf(), /^acme\/site:[0-9a-f]{12}\b/);
+    }
   },
 );
