@@ -9,7 +9,7 @@ import { replacesTasks } from '../../../shared/project/plan/differences.ts';
 import type { Transition } from '../../../shared/project/plan/facts.ts';
 import {
   hiddenDirectoryHints,
-  populatedTargets,
+  keptTargets,
   staleVolumeWarnings,
 } from '../../../shared/project/plan/hidden-files.ts';
 import type { ServiceView } from '../../../shared/project/plan/service-view.ts';
@@ -32,10 +32,14 @@ type Watched = Readonly<{
 /** Waits for a release, prints the warnings about its new tasks, and returns the release's own result. */
 type FileChecks = <T>(release: Promise<T>) => Promise<T>;
 
-/** Inspects the tasks that a release is about to replace. Call it before the release starts. */
+/**
+ * Inspects the tasks that a release is about to replace. Call it before the release starts. With `hasVerdicts`, the verdict of a
+ * successful release already reports the volumes that hide changes.
+ */
 export async function startFileChecks(
   engine: Engine,
   { before, after }: Transition,
+  hasVerdicts: boolean,
   { signal, detach }: FollowOptions,
 ): Promise<FileChecks> {
   if (detach) return (release) => release;
@@ -47,7 +51,7 @@ export async function startFileChecks(
     if (old === undefined) return [{ service, earlier: new Set() }];
     if (!replacesTasks(old, service)) return [];
     const tasks = await tasksOf(engine, service);
-    const targets = populatedTargets(old).filter((one) => populatedTargets(service).includes(one));
+    const targets = keptTargets(old, service);
     const running = tasks.find(
       (one) => one.Status.State === 'running' && one.DesiredState === 'running',
     );
@@ -60,12 +64,14 @@ export async function startFileChecks(
   const report = async (isDeployed: boolean) => {
     if (signal.aborted) return;
     const later = new TaskSearches(engine);
-    const warnings = watched.map((one) =>
-      warningsOf(engine, later, one, isDeployed).catch((error: unknown) =>
-        // A failed release may not have created the service.
-        isNotFound(error)
-          ? []
-          : `cannot check the files of ${one.service.name}: ${messageOf(error)}`,
+    const isReported = isDeployed && hasVerdicts;
+    const warnings = watched.map(({ old, ...one }) =>
+      warningsOf(engine, later, { ...one, ...(old && !isReported && { old }) }, isDeployed).catch(
+        (error: unknown) =>
+          // A failed release may not have created the service.
+          isNotFound(error)
+            ? []
+            : `cannot check the files of ${one.service.name}: ${messageOf(error)}`,
       ),
     );
     for (const warning of (await Promise.all(warnings)).flat()) warn(warning);

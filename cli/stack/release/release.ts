@@ -23,7 +23,12 @@ export async function release(
 ): Promise<Outcome> {
   const { change } = planned;
   const { stack } = change;
-  const withFileChecks = await startFileChecks(engine, change.planInput.transition, options);
+  const withFileChecks = await startFileChecks(
+    engine,
+    change.planInput.transition,
+    change.hasVerdicts,
+    options,
+  );
   const recorded = await recordRelease(engine, planned, options);
   const ended = recorded && (await withFileChecks(followRelease(engine, recorded, options)));
   const [[newest] = []] =

@@ -38,6 +38,7 @@ import { collect, removeExpired } from './retention.ts';
 import { lookUpSources, type SourceDeps } from './sources.ts';
 import { dataDeletion, surveyNodes } from './stack-data.ts';
 import { stackVolumes } from './stack-volumes.ts';
+import { StaleVolumeSearch } from './stale-volumes.ts';
 import {
   type Effect,
   type Failure,
@@ -66,6 +67,9 @@ const UPDATE_ENDS = ['completed', 'paused'];
 
 /** This leader's in-memory state of a release. `key` changes with each applied change. */
 type Progress = { key: string; memory: Memory; refusedSinceMs?: number };
+
+/** The checks that one release runs in the background. */
+type Checks = Readonly<{ visits: ReleaseVisits; volumes: StaleVolumeSearch }>;
 
 /** Runs the leader loop that executes releases, trims histories and removes expired stacks. */
 export async function runReleases(deps: RunnerDeps, signal: AbortSignal): Promise<void> {
@@ -102,7 +106,7 @@ class Runner {
   readonly #wake: () => void;
   readonly #progress = new Map<string, Progress>();
   /** By `instanceOf`. */
-  readonly #visits = new Map<string, ReleaseVisits>();
+  readonly #checks = new Map<string, Checks>();
   /** The stacks whose history may have something to collect. */
   readonly #changed = new Set<string>();
 
@@ -192,10 +196,10 @@ class Runner {
   /** Stops the visits of all other releases. */
   keepVisits(running: readonly Release[]): void {
     const kept = new Set(running.map(instanceOf));
-    for (const [key, visits] of this.#visits) {
+    for (const [key, { visits }] of this.#checks) {
       if (kept.has(key)) continue;
       visits.stop();
-      this.#visits.delete(key);
+      this.#checks.delete(key);
     }
   }
 
@@ -218,11 +222,14 @@ class Runner {
       return this.#locked((deps) => this.#expire(deps, release, reports));
     }
     if (!isRunning(release)) return;
-    const visits =
-      this.#visits.get(instanceOf(release)) ?? new ReleaseVisits(this.#deps, this.#wake);
-    this.#visits.set(instanceOf(release), visits);
+    const checks = this.#checks.get(instanceOf(release)) ?? {
+      visits: new ReleaseVisits(this.#deps, this.#wake),
+      volumes: new StaleVolumeSearch(this.#deps, this.#wake),
+    };
+    this.#checks.set(instanceOf(release), checks);
+    const { visits, volumes } = checks;
     const baseline = visits.before(release);
-    if (baseline === 'open') return;
+    if (!volumes.before(release) || baseline === 'open') return;
     if (baseline !== 'done') return this.#update({ ...release, ...baseline });
     // An undo reverses the order of a deployment, because the earlier specs may be needed for the earlier kind of a volume.
     const isUndo = kindOf(release) === 'undo';
@@ -242,7 +249,10 @@ class Runner {
       { monotonicMs: clock.monotonicMs(), wallMs: clock.now() },
     );
     progress.memory = memory;
-    if (effect?.kind !== 'finish') visits.stop();
+    if (effect?.kind !== 'finish') {
+      visits.stop();
+      volumes.reset();
+    }
     if (effect === undefined) return;
     if (
       'entry' in effect &&
@@ -251,7 +261,7 @@ class Runner {
       return;
     if (effect.kind === 'finish') {
       if (await this.#awaits(release, convert())) return;
-      return this.#conclude(release, visits, effect.warnings);
+      return this.#conclude(release, checks, effect.warnings);
     }
     const failure =
       effect.kind === 'fail'
@@ -263,15 +273,16 @@ class Runner {
   /** Ends a release whose services are ready, once its addresses are visited. Its verdict decides whether it has succeeded. */
   async #conclude(
     release: Release,
-    visits: ReleaseVisits,
+    { visits, volumes }: Checks,
     ofServices: readonly string[],
   ): Promise<void> {
     const { store, clock } = this.#deps;
     const { visited, warnings } = visits.after(release);
+    const hidden = volumes.after();
     if (warnings.length > 0)
       return this.#update({ ...release, warnings: [...release.warnings, ...warnings] });
-    if (visited === undefined) return;
-    const verdict = verdictOf(store, release, 'ready', visited);
+    if (visited === undefined || hidden === undefined) return;
+    const verdict = verdictOf(store, release, 'ready', visited, hidden);
     const failure = failureOf(verdict, release);
     if (failure !== undefined) return this.#fail(release, failure, visited);
     const ended = { ...release, verdict: storedVerdict(store, verdict) };

@@ -17,16 +17,17 @@ import type { Failure } from './step.ts';
 const MAX_VERDICT_BYTES = 65_536;
 const SEVERITIES = ['failure', 'warning', 'none'];
 
-/** Returns the verdict of a release that ends now. */
+/** Returns the verdict of a release that ends now. `hidden` are the results for the files that volumes hide. */
 export function verdictOf(
   view: ReadView,
   release: Release,
   ending: Ending,
   visited: Visited = new Map(),
+  hidden: readonly InputResult[] = [],
 ): ReleaseVerdict {
   const { inputs: skipped = [], omitted = 0 } = release.verdict ?? {};
   return {
-    inputs: [...inputResults(view, release, ending), ...skipped],
+    inputs: [...inputResults(view, release, ending), ...hidden, ...skipped],
     addresses: addressResults(view, release, visited),
     omitted,
   };

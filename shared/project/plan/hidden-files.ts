@@ -5,6 +5,21 @@ import { below } from '../../model/volume/bind-paths.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import type { ServiceView } from './service-view.ts';
 
+/** The part of `HiddenFilesJson` that a comparison of two images needs. */
+export type HiddenFiles = Readonly<{
+  Mounts: readonly Readonly<
+    Pick<HiddenFilesJson['Mounts'][number], 'Target' | 'Files'> & {
+      SearchedDepth?: number | undefined;
+    }
+  >[];
+}>;
+
+/** `paths` are relative to `target`. */
+type StaleVolume = Readonly<{ target: string; paths: readonly string[] }>;
+
+export const STALE_VOLUME_REMEDY =
+  "because a volume gets the image's files only while it is empty. Mount the volume only at the directories with data, or copy the files to it at each start";
+
 const MAX_NAMED = 3;
 
 function listed(paths: readonly string[]): string {
@@ -13,7 +28,7 @@ function listed(paths: readonly string[]): string {
 }
 
 /** Returns the targets of the volumes that start with the image's files. A bind replaces those files on purpose. */
-export function populatedTargets({ mounts }: ServiceView): string[] {
+function populatedTargets({ mounts }: ServiceView): string[] {
   return mounts.flatMap(({ type, source, target }) =>
     ['volume', 'cluster'].includes(type) && source !== '' && !isBindVolumeName(source)
       ? target
@@ -21,16 +36,20 @@ export function populatedTargets({ mounts }: ServiceView): string[] {
   );
 }
 
+/** Returns the targets of the volumes that start with the image's files in both versions of a service. */
+export function keptTargets(before: ServiceView, after: ServiceView): string[] {
+  return populatedTargets(before).filter((target) => populatedTargets(after).includes(target));
+}
+
 /**
- * Returns a warning for each volume at `targets` that hides changes of a new image. `before` is the result for a task of the old image. A
+ * Returns each volume at `targets` that hides changes of a new image. `before` is the result for a task of the old image. A
  * file that is hidden in the same version in both was changed by the program, and not by the image.
  */
-export function staleVolumeWarnings(
-  service: string,
+export function staleVolumes(
   targets: readonly string[],
-  before: HiddenFilesJson,
-  after: HiddenFilesJson,
-): string[] {
+  before: HiddenFiles,
+  after: HiddenFiles,
+): StaleVolume[] {
   return after.Mounts.flatMap(({ Target, Files }) => {
     if (!targets.includes(Target)) return [];
     // The old image has had no directory there if its result lacks the mount.
@@ -39,10 +58,21 @@ export function staleVolumeWarnings(
     const paths = Files.filter(({ Path, Version }) => versions.get(Path) !== Version)
       .map(({ Path }) => below(Target, Path))
       .filter((path) => path.split('/').length <= (old?.SearchedDepth ?? Infinity));
-    return paths.length === 0
-      ? []
-      : `${service} does not see what its new image has changed in ${Target} (${listed(paths)}), because a volume gets the image's files only while it is empty. Mount the volume only at the directories with data, or copy the files to it at each start`;
+    return paths.length === 0 ? [] : { target: Target, paths };
   });
+}
+
+/** Returns a warning for each result of `staleVolumes`. */
+export function staleVolumeWarnings(
+  service: string,
+  targets: readonly string[],
+  before: HiddenFiles,
+  after: HiddenFiles,
+): string[] {
+  return staleVolumes(targets, before, after).map(
+    ({ target, paths }) =>
+      `${service} does not see what its new image has changed in ${target} (${listed(paths)}), ${STALE_VOLUME_REMEDY}`,
+  );
 }
 
 /** Returns a hint for a failed task whose working directory is a mount that lacks directories of the image. */

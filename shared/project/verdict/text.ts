@@ -44,7 +44,7 @@ export function stateText({
   const has = (result: Result) => warnings.some(({ Result }) => Result === result);
   return [
     State,
-    has('not-applied') && 'partly applied',
+    (has('not-applied') || has('held')) && 'partly applied',
     has('failed') && 'address failed',
     has('unchecked') && 'not fully checked',
     Modified.length > 0 && 'modified',

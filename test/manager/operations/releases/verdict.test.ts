@@ -41,6 +41,36 @@ test('a verdict has the changed and the skipped inputs, and no value of a variab
   t.notRegex(JSON.stringify(release.verdict), /hunter/);
 });
 
+test('a verdict has the changed files that a volume hides, and the release succeeds', async (t) => {
+  const world = t.context;
+  const mounts = [{ type: 'volume', source: 'shop_code', target: '/www' }];
+  const web = (image: string) => [spec('web', image, { task: { container: { image, mounts } } })];
+  // The program has changed `config`, so the volume hides the same version of it in each image.
+  const versions = new Map([
+    ['web:1', { config: 1 }],
+    ['web:2', { config: 1, v: 2 }],
+    ['web:3', { config: 1, v: 2 }],
+  ]);
+  world.cluster.usage.hiddenFilesOf = (task) => {
+    const files = versions.get(task.spec?.container?.image ?? '');
+    const Files = Object.entries(files ?? {}).map(([name, Version]) => ({
+      Path: `/www/${name}`,
+      Version,
+    }));
+    return files && { Mounts: [{ Target: '/www', HasWorkingDirectory: false, Files }] };
+  };
+  await world.deploy(web('web:1'));
+  for (const [image, ...results] of [
+    ['web:2', 'shop_web file /www/v: held warning'],
+    ['web:3'],
+    ['web:4', 'shop_web file /www: unchecked warning'],
+  ] as const) {
+    const release = await world.deploy(web(image), { atomic: true });
+    t.is(release.state, 'deployed');
+    t.deepEqual(inputsOf(release), [`shop_web image ${image}: applied none`, ...results]);
+  }
+});
+
 test('a verdict has each address, also those that receive no probes', async (t) => {
   const labels = { 'shoal.http.host': 'shop.test' };
   const off = { 'shoal.http.host': 'off.test', 'shoal.http.probe': 'false' };

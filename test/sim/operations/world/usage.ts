@@ -1,5 +1,6 @@
 // A model of the nodes' sizes, and of what tasks use: memory, connections and files outside their mounts.
 
+import type { HiddenFilesJson } from '../../../../shared/docker/api/image-files.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
 import { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { NodeMemory, type Task } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -68,8 +69,16 @@ export class Usage {
     });
   }
 
+  /** Returns the files of a task's image that its mounts hide, or undefined if its node returns an error. */
+  hiddenFilesOf: (task: Task) => HiddenFilesJson | undefined = () => ({ Mounts: [] });
+
   /** Serves the routes with which the leader inspects a task. Returns undefined for any other route. */
   inspect(nodeId: string, path: string): NodeResponse | undefined {
+    if (path.endsWith('/hidden-files')) {
+      const task = this.#world.reach(nodeId).tasks.running.find(({ id }) => path.includes(id));
+      const hidden = task && this.hiddenFilesOf(task);
+      return { status: hidden ? 200 : 404, chunks: chunksOf(JSON.stringify(hidden ?? {})) };
+    }
     const isConnections = path.startsWith(LONG_CONNECTIONS_PATH);
     if (!isConnections && !path.endsWith(writtenFilesPath('').split('/').at(-1) ?? ''))
       return undefined;
