@@ -6,6 +6,7 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { loadCompose } from '../../../shared/project/compose/load.ts';
 import { deployedMeanings } from '../../../shared/project/compose/meaning.ts';
 import { nodeOf } from '../../../shared/project/compose/node.ts';
+import { mountPathOf } from '../../../shared/project/compose/paths.ts';
 import { type Need, readStack, type Stack } from '../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';
@@ -13,6 +14,7 @@ import { type BindPlan, planBinds } from '../../../shared/project/resolve/bind-c
 import type { StorageChange } from '../../../shared/project/resolve/binds.ts';
 import { desiredFiles, withFileVersions } from '../../../shared/project/resolve/desired-files.ts';
 import { existingNetworkNotes } from '../../../shared/project/resolve/existing-networks.ts';
+import { hostPathNotes } from '../../../shared/project/resolve/host-path-notes.ts';
 import { heldImagesOf } from '../../../shared/project/resolve/image-choice.ts';
 import { withLiveSettings } from '../../../shared/project/resolve/live-settings.ts';
 import type { ReplicationSteps } from '../../../shared/project/resolve/replication.ts';
@@ -27,6 +29,7 @@ import {
 } from '../../../shared/project/steps/volume-steps.ts';
 import { generationFindings } from '../../../shared/project/values/findings.ts';
 import type { SkippedInput } from '../../../shared/project/verdict/inputs.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { bytesIn } from '../../files/io/input-file.ts';
 import { formerStackFindings, servicesIn } from '../../project/stack-name.ts';
@@ -142,6 +145,8 @@ export async function stackChange(
   const serviceSteps = [...updated, ...reruns].map((step) =>
     recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
   );
+  const transition = transitionOf(specs, serviceSteps, networkNames, replication.names);
+  const ignored = [...reruns.map(({ name }) => name), ...others];
   const hasSources = features.has('stack-sources');
   const variables =
     hidesVariables && steps.length > 0
@@ -171,7 +176,7 @@ export async function stackChange(
     unsetVariables: project.unsetVariables ?? [],
     adoptedVariables: source.generation.adopted,
     planInput: {
-      transition: transitionOf(specs, serviceSteps, networkNames, replication.names),
+      transition,
       findings: [
         ...elsewhere,
         ...(await generationFindings(engine, source.generation, {
@@ -195,7 +200,11 @@ export async function stackChange(
     difference: () => differenceOf(...withVolumes(kept, after, liveVolumes), stack, variables),
     ...notesOf(loaded, {
       changed: new Set(steps.map(({ name }) => name)),
-      ofFiles: [...files.notes, ...binds.notes],
+      ofFiles: [
+        ...files.notes,
+        ...binds.notes,
+        ...hostPathNotes(transition, mountPathOf(source.directory), ignored).map(printable),
+      ],
       ofOtherObjects: [...volumes.notes, ...existingNetworkNotes(after.networks, networks)],
     }),
     services: [...inFile],

@@ -313,3 +313,28 @@ test.serial('the mounts that docker sorts in an update are not a change', async 
   t.notRegex(stdout + stderr, /Update sorted_db:.*volumes/);
   t.is(version(), initial + 1, 'only the forced update replaces the task');
 });
+
+test.serial('a deployment that keeps a task names its host paths in the project', async (t) => {
+  const { cwd, write, deploy } = await project('bound');
+  const [code, rows] = [join(cwd, 'app.js'), join(cwd, 'rows')];
+  await write('app.js', '1');
+  for (const path of [code, rows, '/srv/media']) host.bindSources.own[path] = 'present';
+  const file = (mode: string) => `services:
+  web:
+    image: web
+    environment: {MODE: ${mode}}
+    volumes: ["./app.js:/app.js:ro", "/srv/media:/media:ro", "/etc/localtime:/etc/localtime:ro"]
+    ${FAST}
+  db: {image: postgres, volumes: ["./rows:/var/lib/postgresql/data"], ${FAST}}`;
+  const warnings = async (mode: string) => {
+    await write('compose.yaml', file(mode));
+    const { code: exitCode, stderr } = await deploy();
+    t.is(exitCode, 0, stderr);
+    return stderr.match(/does not check or apply.*/g) ?? [];
+  };
+  t.deepEqual(await warnings('a'), []);
+  t.deepEqual(await warnings('a'), [
+    `does not check or apply edits of the host path ${code}. If bound_web reads the files only when it starts, run "shoal service restart bound_web"`,
+  ]);
+  t.deepEqual(await warnings('b'), []);
+});
