@@ -83,6 +83,14 @@ for (const [last, state] of [
     t.is((await ended(world)).state, state);
   });
 
+test('status 503 from a site that has worked is a warning, also in an atomic release', async (t) => {
+  const world = t.context;
+  await world.deploy([site(200)]);
+  const { state, number, verdict } = await world.deploy([site(503)], { atomic: true });
+  t.deepEqual([state, number], ['deployed', 2]);
+  t.like(verdict?.addresses[0], { result: 'failed', severity: 'warning' });
+});
+
 const PORT = { ports: [{ protocol: 'tcp', targetPort: 80, publishedPort: 8080 }] };
 
 for (const [before, word] of [
