@@ -192,6 +192,12 @@ export async function stackChange(
         rotatedSecrets: files.rotated,
         heldImages: heldImagesOf(wanted.images),
         leftOver: prune ? [] : others,
+        inactiveProfiles: new Map(
+          Array.from(project.inactiveProfiles, ([key, names]) => [
+            `${stack}_${key}`,
+            names.find(Boolean) ?? '""',
+          ]),
+        ),
         reruns: reruns.map(({ name }) => name),
       },
       networks: networkNames,

@@ -68,6 +68,8 @@ export type Loaded = Readonly<{
   relativeSources: ReadonlySet<string>;
   /** The keys of the secrets that builds use, including the builds of services in inactive profiles. */
   buildSecrets: ReadonlySet<string>;
+  /** The profiles of each service that `tree` omits because none of them is active. */
+  inactiveProfiles: ReadonlyMap<string, readonly string[]>;
   placeOf(path: string): Place;
   /** Calls a function that reads `tree`, and adds the source file and line to any PlaceError that it throws. */
   reading<T>(read: () => T): T;
@@ -102,8 +104,9 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
     'services',
     (name, service) => canonicalService(name, service, meaningOf(name), notes),
   );
+  const inactiveProfiles = inactiveProfilesOf(canonical, options);
   const active = withServiceReferences(
-    withProfiles(canonical, options),
+    withoutInactive(canonical, inactiveProfiles),
     options.variables.COMPOSE_PROJECT_NAME,
   );
   const file = withPart(active, 'services', (name, service) => {
@@ -155,6 +158,7 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
     notes: [...notes, ...idle, ...limits],
     relativeSources,
     buildSecrets: buildSecretsOf(canonical),
+    inactiveProfiles,
     placeOf,
     reading,
   };
@@ -336,15 +340,19 @@ function profilesOf(file: Node): string[] {
   ];
 }
 
-/** Removes the services whose profiles are not active. */
-function withProfiles(file: Node, { profiles }: LoadOptions): Node {
-  const disabled = new Map<string, string>();
+function inactiveProfilesOf(file: Node, { profiles }: LoadOptions): Loaded['inactiveProfiles'] {
+  const disabled = new Map<string, readonly string[]>();
   for (const [name, service] of entriesOf(childOf(file, 'services'))) {
     const names = ownProfiles(service);
     const isActive =
       names.length === 0 || names.some((each) => profiles.includes(each)) || profiles.includes('*');
-    if (!isActive) disabled.set(name, names.join(', '));
+    if (!isActive) disabled.set(name, names);
   }
+  return disabled;
+}
+
+/** Removes the services whose profiles are not active. */
+function withoutInactive(file: Node, disabled: Loaded['inactiveProfiles']): Node {
   return withPart(file, 'services', (name, service) => {
     if (disabled.has(name)) return undefined;
     const needs = childOf(service, 'depends_on');
@@ -355,7 +363,7 @@ function withProfiles(file: Node, { profiles }: LoadOptions): Node {
       if (childOf(node, 'required')?.value === false) return false;
       throw errorAt(
         node.place,
-        `service ${name} depends on ${other}, which is only enabled with --profile ${names}`,
+        `service ${name} depends on ${other}, which is only enabled with --profile ${names.join(', ')}`,
       );
     };
     const list = isList(needs.value) ? needs.value : [];

@@ -60,6 +60,8 @@ export type Facts = Readonly<{
   }>;
   /** The services that stay, although they are no longer in the files. */
   leftOver?: readonly string[];
+  /** A profile that enables each service that the files have, but that no active profile selects. */
+  inactiveProfiles?: ReadonlyMap<string, string>;
   /** The local volumes and host paths that the user is not allowed to mount, and so cannot copy from or to. */
   deniedSources?: readonly string[];
   /** Whether the user has passed `--keep-data`. */

@@ -182,8 +182,8 @@ type Fields = {
   'service-updated': Differing;
   'service-removed': Differing;
   'service-rerun': OfService;
-  /** The service stays, although it is no longer in the files. */
-  'service-left-over': OfService;
+  /** The service stays, although it is no longer in the files. With `profile`, the files have it in that inactive profile. */
+  'service-left-over': OfService & { profile?: string };
   'image-held': HeldImage;
   'database-without-volume': OfService & { image: string };
 };

@@ -30,7 +30,10 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...ordinary,
     ...databaseFindings(transition),
     ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),
-    ...(facts.leftOver ?? []).map((service): Finding => ({ code: 'service-left-over', service })),
+    ...(facts.leftOver ?? []).map((service): Finding => {
+      const profile = facts.inactiveProfiles?.get(service);
+      return { code: 'service-left-over', service, ...(profile && { profile }) };
+    }),
   ];
   return byClass(withWrittenFiles(findings, transition, facts));
 }

@@ -229,8 +229,10 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'service-removed': ({ service, differences }) =>
     withDetails(`Remove ${service}`, differencesText(differences, false)),
   'service-rerun': ({ service }) => `Run ${service} again, because it is a job or is not running`,
-  'service-left-over': ({ service }) =>
-    `Keep ${service}, which is no longer in the Compose files. To remove it, add --prune`,
+  'service-left-over': ({ service, profile }) =>
+    profile
+      ? `Keep ${service} unchanged, because its profile is not active. To update it, add --profile ${profile}`
+      : `Keep ${service}, which is no longer in the Compose files. To remove it, add --prune`,
   'image-held': ({ service, image, heldBy }) =>
     `${service} keeps its image, although a newer ${image} exists, because ${heldBy === 'data' ? 'an upgrade can convert data' : 'of the pull policy'}. To update it, deploy with --pull always`,
   'database-without-volume': ({ service, image }) =>

@@ -338,3 +338,15 @@ test.serial('a deployment that keeps a task names its host paths in the project'
   ]);
   t.deepEqual(await warnings('b'), []);
 });
+
+test.serial('the plan names the profile of a running service that is not selected', async (t) => {
+  const { write, deploy } = await project('tools');
+  await write(
+    'compose.yaml',
+    `services: {web: {image: web, ${FAST}}, admin: {image: admin, profiles: [debug], ${FAST}}}`,
+  );
+  t.like(await deploy('--profile', 'debug'), { code: 0 });
+  const { stderr } = await deploy();
+  t.regex(stderr, /^Keep tools_admin unchanged, .* add --profile debug$/m);
+  t.notRegex(stderr, /no longer|--prune/);
+});
