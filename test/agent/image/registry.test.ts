@@ -87,6 +87,13 @@ test('a plain HTTP registry is reached through a proxy with absolute URLs', asyn
   t.deepEqual(proxy.log, [`GET http://${HOST}:5000/v2/web/manifests/1 joe:secret`]);
 });
 
+test('the error for a plain HTTP registry names insecure-registries', async (t) => {
+  const proxy = await proxyOf(t, await registryOf(t));
+  const proxies = { http: proxy.host, https: proxy.host, except: '' };
+  const message = await messageFrom(t, ask(`${HOST}:5000/web:1`, { proxies }));
+  t.regex(message, /HTTP response to an HTTPS client: add the registry to insecure-registries$/);
+});
+
 test('a registry is reached through a SOCKS proxy, with and without TLS', async (t) => {
   const certificates = [folderOf(t, { [`${HOST}:5000/ca.crt`]: authority.cert })];
   for (const tls of [leaf, undefined]) {

@@ -182,7 +182,9 @@ export async function* bodyOf(response: HttpResponse): AsyncGenerator<Buffer, vo
 export function isFinal(error: unknown): boolean {
   const { cause } = error as { cause?: { code?: string } };
   const code = cause?.code ?? '';
-  return UNREACHABLE_CODES.has(code) || code === 'EFINAL' || code === 'EPROTO' || isUntrusted(code);
+  return (
+    UNREACHABLE_CODES.has(code) || code === 'EFINAL' || isProtocolError(code) || isUntrusted(code)
+  );
 }
 
 const UNREACHABLE_CODES: ReadonlySet<string> = new Set([
@@ -192,6 +194,11 @@ const UNREACHABLE_CODES: ReadonlySet<string> = new Set([
   'EHOSTUNREACH',
   'ENETUNREACH',
 ]);
+
+/** Node reports a peer without TLS as `EPROTO` during a write, and with OpenSSL's code during the handshake. */
+function isProtocolError(code: string): boolean {
+  return /^(EPROTO|ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG))$/.test(code);
+}
 
 function isUntrusted(code: string): boolean {
   return /SELF_SIGNED|UNABLE_TO_(GET|VERIFY)|CERT_|ALTNAME/.test(code);
@@ -205,7 +212,7 @@ function requestError(method: string, url: URL, cause: unknown): ShoalError {
   let reason = messageOf(cause) || (errors ?? []).map(messageOf).join(', ') || code;
   if (/SELF_SIGNED|UNABLE_TO_(GET|VERIFY)/.test(code)) {
     reason = `certificate signed by an unknown authority: add the CA certificate as /etc/docker/certs.d/${url.host}/ca.crt, or add the registry to insecure-registries`;
-  } else if (code === 'EPROTO' && isOutsideError('not-tls', reason)) {
+  } else if (isProtocolError(code) && isOutsideError('not-tls', reason)) {
     reason =
       'the server gave an HTTP response to an HTTPS client: add the registry to insecure-registries';
   }
