@@ -6,13 +6,13 @@ import {
   repositoryOf,
   withoutDigest,
 } from '../../docker/reference.ts';
-import { PLACE_COPIES_LABEL } from '../../labels/names.ts';
+import { PLACE_COPIES_LABEL, PLACE_GROUP_LABEL } from '../../labels/names.ts';
 import { hasCacheVolumes } from '../../model/volume/classify.ts';
 import { sharesOneCopy } from '../../model/volume/copies.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isSharedMount } from '../../model/volume/shared-mounts.ts';
 import { databaseOfView, versionOf } from './database-kinds.ts';
-import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
+import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding, Storage } from './findings.ts';
 import {
   contains,
@@ -46,7 +46,7 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
       return [
         ...fewerReplicas(update, data),
         ...moreReplicas(update, stillUsed),
-        ...otherNodes(update, stillUsed),
+        ...otherNodes(update, stillUsed, transition),
         ...otherImage(update, [...stillUsed, ...next.filter(isRegained)]),
       ];
     }),
@@ -157,10 +157,15 @@ function otherWriters(transition: Transition, facts: Facts): Finding[] {
     service && service.replicas !== 0 ? placesOf(service).filter(isPersistent) : [];
   const overlaps = (place: Place, others: readonly Place[]) =>
     others.some((other) => contains(other, place) || contains(place, other));
-  const writers = updatesOf(transition)
-    .filter(({ after }) => !isJob(after))
-    .map(({ before, after }) => {
-      const earlier = writesOf(before).filter((place) => holdsData(place, facts));
+  const removed = absentFrom(transition.before, transition.after);
+  const writers = transition.after
+    .filter((after) => !isJob(after))
+    .map((after) => {
+      const before = transition.before.find(({ name }) => name === after.name);
+      // A new service can be a removed one with another name.
+      const earlier = (before ? [before] : removed)
+        .flatMap(writesOf)
+        .filter((place) => holdsData(place, facts));
       const kept = writesOf(after).filter((place) => overlaps(place, earlier));
       return { name: after.name, kept: kept.filter((place) => !isMarkedShared(after, place)) };
     });
@@ -179,18 +184,32 @@ function otherWriters(transition: Transition, facts: Facts): Finding[] {
 }
 
 /** The managers record the node of a volume that belongs to one slot, and keep the slot's tasks with that volume. */
-function otherNodes({ before, after }: Update, data: readonly Place[]): Finding[] {
+function otherNodes(update: Update, data: readonly Place[], transition: Transition): Finding[] {
+  const { before, after } = update;
   const isRestricted = after.constraints.some(
     (one) => !before.constraints.some((earlier) => implies(earlier, one)),
   );
-  if (!isRestricted) return [];
   const isTracked = (place: Place) =>
     place.storage.kind === 'volume' &&
     after.replicas !== undefined &&
     !hasCacheVolumes(after.labels) &&
     (!hasSeveralTasks(after) || sharesOneCopy(after.labels) || isOfSlot(before, place));
-  const kept = storageOf(data.filter((place) => isPerNode(place) && !isTracked(place)));
+  const ofNewMembers = placesOfNewMembers(update, transition);
+  const staysBehind = (place: Place) =>
+    (isRestricted && !isTracked(place)) || ofNewMembers.some((other) => isSame(place, other));
+  const kept = storageOf(data.filter((place) => isPerNode(place) && staysBehind(place)));
   return kept.length === 0 ? [] : [{ code: 'data-stays-behind', service: after.name, kept }];
+}
+
+/** Returns the present places of the services that a service joins in a placement group. Each can have its own copy, and the group uses one. */
+function placesOfNewMembers({ before, after }: Update, transition: Transition): Place[] {
+  const groupOf = ({ labels }: ServiceView) => labels[PLACE_GROUP_LABEL];
+  const [earlier, group] = [groupOf(before), groupOf(after)];
+  if (group === undefined) return [];
+  return updatesOf(transition)
+    .filter((other) => other.after.name !== after.name && groupOf(other.after) === group)
+    .filter((other) => earlier === undefined || groupOf(other.before) !== earlier)
+    .flatMap((other) => placesOf(other.before));
 }
 
 /** Reports whether every node that meets one constraint meets the other. A bind's constraint lists node ids. */

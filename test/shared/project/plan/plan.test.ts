@@ -66,6 +66,7 @@ const placed = (constraint: string, count = 1) => ({
   deploy: { replicas: count, placement: { constraints: [constraint] } },
 });
 const AUTOSCALED_TO_FOUR = { 'x-autoscale': { min: 0, max: 4, cpu: '70%' } };
+const GROUPED = { deploy: { labels: { 'shoal.place-group': 'db' } } };
 const GLOBAL = { deploy: { mode: 'global' } };
 const subpath = (path: string) => ({
   type: 'volume',
@@ -382,6 +383,20 @@ const SURPRISING: readonly Case[] = [
     { ...DATA, ...web({ volumes: ['a:/x'] }) },
     ['second-writer'],
     /shop_db also writes/,
+  ],
+  [
+    'a second service with the data of a renamed one',
+    { ...DATA, ...web({}) },
+    { pg: { volumes: ['a:/data'] }, ...web({ volumes: ['a:/x'] }) },
+    ['path-covered', 'second-writer'],
+    /shop_web starts to write to volume shop_a, which shop_pg also writes/,
+  ],
+  [
+    'a new placement group whose members have their own copies',
+    { ...DATA, ...web({ volumes: ['a:/x'] }) },
+    { ...db(['a:/data'], GROUPED), ...web({ volumes: ['a:/x'], ...GROUPED }) },
+    ['data-stays-behind', 'data-stays-behind'],
+    /its data in volume shop_a stays/,
   ],
   [
     'another image with data',
@@ -789,4 +804,13 @@ test('a plan does not advise --keep-data for a location that the user cannot mou
 test('a new service shows no count if an autoscaler decides it', (t) => {
   t.regex(textOf({}, { api: replicas(3) }), /replicas 3/);
   t.notRegex(textOf({}, { api: { 'x-autoscale': { min: 2, max: 6 } } }), /replicas/);
+});
+
+test('the members of an existing placement group leave no data behind', (t) => {
+  const group = (command: string) => ({
+    ...db(['a:/data'], GROUPED),
+    ...web({ volumes: ['a:/x'], command, ...GROUPED }),
+  });
+  const findings = planChanges(transitionOf(group('old'), group('new')), {});
+  t.deepEqual([...new Set(findings.map(classOf))], ['ordinary']);
 });
