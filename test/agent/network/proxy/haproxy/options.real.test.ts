@@ -726,7 +726,11 @@ test('limits the rate of each client on each route', async (t) => {
   t.true(retryAfter > 3000 && retryAfter <= 3600, `${retryAfter}`);
 
   await apply({ 'rate-limit': '5/s burst 1' });
-  await until('a rejection', async () => (await send('a.test', '192.0.2.1')).status === 429);
+  // A token can return between two polls, so each poll sends several requests at once.
+  await until('a rejection', async () => {
+    const responses = await Promise.all(four.map((client) => send('a.test', client)));
+    return responses.some(({ status }) => status === 429);
+  });
   await until('a new token', async () => (await send('a.test', '192.0.2.1')).status === 200);
   t.is((await real.processes()).reloads, 0);
 });
