@@ -16,12 +16,7 @@ export class Admission {
   /** The estimated number of waiting requests that arrived before the order changed. They are about to expire. */
   #expiring = 0;
   /** The slots of all tasks together. A task's limit cannot fall below 1, which can be too much for a shared database. */
-  #ceiling = Infinity;
-
-  /** True while the ceiling holds requests back, although none waits. */
-  get hasCeiling(): boolean {
-    return this.#ceiling < Infinity;
-  }
+  ceiling = Infinity;
 
   /** `lowestLimits` is the number of tasks if most have the lowest limit, and otherwise 0. */
   update(tick: Tick, traffic: Traffic, lowestLimits: number): Order {
@@ -35,16 +30,15 @@ export class Admission {
       (isMany(tick.left + outcomes.abandoned, tick.arrived) ||
         isMany(traffic.left + 2 * now.abandoned, arrived));
 
-    const highest =
-      lately.givenUp > lately.pages + 2 ? Math.min(this.#ceiling, used) : this.#ceiling;
+    const highest = lately.givenUp > lately.pages + 2 ? Math.min(this.ceiling, used) : this.ceiling;
     // After a collapse, the usual latency can be so high that no response counts as a page.
     const served = Math.max(outcomes.pages, outcomes.weight);
     const ceiling = Math.max(2, highest + CEILING_STEP * (served / 2 - outcomes.givenUp));
-    this.#ceiling = ceiling < 2 * lowestLimits ? ceiling : Infinity;
+    this.ceiling = ceiling < 2 * lowestLimits ? ceiling : Infinity;
     const surplus = Math.max(0, 1 - (ADMITTED_FACTOR * (sent + 1)) / arrived);
     // The share applies to all arrivals of the next tick.
-    const room = Math.max(0, this.#ceiling - used) + outcomes.responses;
-    const excess = used > this.#ceiling ? 1 : Math.max(0, 1 - room / (arrived * tick.seconds + 1));
+    const room = Math.max(0, this.ceiling - used) + outcomes.responses;
+    const excess = used > this.ceiling ? 1 : Math.max(0, 1 - room / (arrived * tick.seconds + 1));
     const isQueued = this.#isLeaving && waiting > 0;
     // If the ceiling rejected the new requests, the expiring ones would take their slots.
     const isExpiring = isQueued && this.#expiring > 0;

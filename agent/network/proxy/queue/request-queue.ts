@@ -8,6 +8,8 @@ import { LONG_POLL_MS, type QueuePolicy, type QueueReading } from './types.ts';
 
 /** The minimum number of slots with which a new task begins. */
 const FIRST_SLOTS = 2;
+/** After a slow page, a task with few requests begins like a new one, because its few pages would lower its limit too late. More requests can be streams. */
+const BACKLOG = { slowPages: 0.3, maxSlots: 9 } as const;
 /** A long poll takes at least this many times as long as the latest pages, and as the budget. */
 const POLL_FACTOR = 2;
 
@@ -99,10 +101,12 @@ export class RequestQueue {
     const isOverloaded = () => isPilingUp(tick, traffic, usual) || isCollapsing(traffic, usual);
     if (this.#tasks.size === 0 || (!this.#episode && this.#pause <= 0 && isOverloaded())) {
       this.#episode = new Episode(traffic, usual);
+      for (const task of traffic.lately.slow > BACKLOG.slowPages ? this.#tasks.values() : [])
+        if (task.used < BACKLOG.maxSlots) task.restart(this.#firstSlots());
       return;
     }
     if (this.#episode === undefined) return;
-    const isHolding = tick.waiting > 0 || this.#admission.hasCeiling;
+    const isHolding = tick.waiting > 0 || this.#admission.ceiling < Infinity;
     const ending = this.#episode.review(tick, traffic, usual, isHolding);
     const { budget, slots } = this.#episode.correction(tick, traffic, usual) ?? {};
     if (budget !== undefined) usual.latency = budget / BUDGET_FACTOR;

@@ -1,4 +1,4 @@
-import type { Outcomes } from './outcomes.ts';
+import { MIN_BUDGET_S, type Outcomes } from './outcomes.ts';
 import type { TaskReading } from './types.ts';
 
 /** The slots that a page with a latency of zero adds. Until a task has been too slow once, each second of latency counts, up to `maxS`. */
@@ -68,7 +68,8 @@ export class TaskLimit {
     if (this.#sinceQuick < (this.#slots === undefined ? 1 : 2) * patience)
       this.#excused = 3 * patience;
     else this.#excused = pages > 0 && !isQuick ? 0 : this.#excused - seconds;
-    if (this.#excused > 0) outcomes.excused = outcomes.givenUp;
+    // A request that is abandoned sooner has spent its client's patience in the queue.
+    if (this.#excused > 0 && patience > 2 * MIN_BUDGET_S) outcomes.excused = outcomes.givenUp;
   }
 
   /** Raises the limit while requests wait and pages are timely, and lowers it while they are slow or abandoned. */

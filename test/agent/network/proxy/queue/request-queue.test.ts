@@ -45,6 +45,19 @@ test('a surge that piles up gets a limit near the requests in progress, oldest f
   t.true(Math.abs((policy.limits.get('a') ?? 0) - active) <= 3);
 });
 
+test('a small backlog of slow pages gets the limit of a new task', (t) => {
+  const queue = new RequestQueue();
+  for (let tick = 0; tick < 240; tick++)
+    queue.update(reading({ latenciesMs: times(Number(tick % 20 === 0), 500) }));
+  const limits = Array.from({ length: 10 }, (_, tick) => {
+    const latenciesMs = tick === 4 ? [1000] : [];
+    const active = tick + 1 - Number(tick >= 4);
+    return queue.update(reading({ active, sent: 1, latenciesMs }))?.limits.get('a');
+  });
+  const first = limits.findIndex((limit) => limit !== undefined);
+  t.true(first >= 5 && (limits[first] ?? 0) <= 4, `${limits}`);
+});
+
 test('a surge that the task keeps up with gets no limit', (t) => {
   const queue = calmQueue();
   for (let tick = 0; tick < 40; tick++)
@@ -83,6 +96,17 @@ test('new requests are admitted while old ones expire, so that those do not floo
   const expired = { active: 5, sent: 20, abandonedMs: times(18, 600) };
   t.like(queue.update(reading(expired, fields)), { isNewestFirst: true });
   t.true((queue.update(reading(expired, fields))?.rejectedShare ?? 1) < 0.5);
+});
+
+test('requests that have spent their patience in the queue lower the limit, also after a quick page', (t) => {
+  const queue = calmQueue();
+  const { active } = overload(queue);
+  const fields = { arrived: 20, waiting: 400 };
+  const limitAfter = (task: Partial<TaskReading>) =>
+    queue.update(reading(task, fields))?.limits.get('a') ?? 0;
+  limitAfter({ active: 5, sent: 0, latenciesMs: times(active - 5, 450) });
+  const before = limitAfter({ active: 5, latenciesMs: times(2, 300) });
+  t.true(limitAfter({ active: 5, sent: 7, abandonedMs: times(7, 600) }) < before);
 });
 
 test('a service without a task has a limit for its first one, and rejects nobody', (t) => {
