@@ -7,7 +7,7 @@ import { failsMore, falls, gains, hasMoreDemand, isFaster, servesLess } from './
 import { isConclusive, isMet, isMissed, isTelling, isUnanswered, isUnreachable } from './misses.ts';
 import { GROWTH, measure, needOf, UNDERUSED, usualNeed, withStep } from './step.ts';
 import type { Measurement, Situation } from './windows.ts';
-import { ENOUGH, MEMORY_MS, pointOf, windowsSince } from './windows.ts';
+import { ENOUGH, MARGIN, MEMORY_MS, pointOf, windowsSince } from './windows.ts';
 
 type Trying = State & Readonly<{ trial: Trial }>;
 
@@ -50,7 +50,7 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
     return isFinal ? undone(state, { after, replicas: before.replicas }, s) : state;
   const hasGained = gains(before, after);
   const next = withStep(state, { ...trial, isConfirmed: trial.isConfirmed || hasGained }, now, s);
-  const isLosing = window !== undefined && window.lost > 2 * s.missBudget;
+  const isLosing = window !== undefined && window.lost > MARGIN * s.missBudget;
   // Tasks that work off a backlog may already be enough.
   const isDraining = !isLosing && after.rate > after.demand && after.waiting;
   if (isDraining && next.trial.replicas < GROWTH.min * ready) return state;
@@ -68,8 +68,8 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   if (!isFinal || window === undefined) return state;
 
   // While visitors are lost or wait, a wrong verdict costs more than another step, so a likely gain is enough.
-  const doubt = (isLosing || after.waiting) && (trial.isConfirmed || !s.isFlood) ? 1 / 2 : 2;
-  const hasHelped = gains(before, after, doubt) || isFaster(before, after);
+  const isUrgent = (isLosing || after.waiting) && (trial.isConfirmed || !s.isFlood);
+  const hasHelped = gains(before, after, isUrgent ? 1 / MARGIN : MARGIN) || isFaster(before, after);
   const isBetter = hasHelped || trial.isConfirmed || isFaster(before, after, 0);
   const isBest = isBetter && isUnreachable(s, window);
   if (!after.waiting && (isBest || isMet(window, s))) return succeeded(state, after, s);
@@ -102,7 +102,7 @@ function undone({ trial, ...state }: Trying, result: Useless, { nowMs }: Situati
 function succeeded({ trial, ...state }: Trying, after: Trial['before'], s: Situation): State {
   // Clients that wait for each response saturate any number of tasks, so the count must not follow their rate.
   const met = Math.max(needOf(after, after.replicas), UNDERUSED * trial.peakRate);
-  const provenRate = Math.max(state.provenRate, trial.peakRate / 2);
+  const provenRate = Math.max(state.provenRate, trial.peakRate / MARGIN);
   const rates = { provenRate, limitRate: state.limitRate && Math.max(state.limitRate, met) };
   const ended = { ...state, ...rates, trial: undefined, bottleneck: undefined, endedAtMs: s.nowMs };
   const isConfirmed = trial.isConfirmed || gains(trial.before, after);

@@ -1,6 +1,6 @@
 // Compares a service's results at two points.
 import type { OperatingPoint as Point } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { ENOUGH, FEW, noiseOf, RARE } from './windows.ts';
+import { ENOUGH, FEW, MARGIN, noiseOf, RARE } from './windows.ts';
 
 /** A result has changed if it differs by this factor, and by more than chance explains. */
 const CHANGE = 1.15;
@@ -13,7 +13,7 @@ const keepsUp = (point: Point) => CHANGE * point.rate > demandOf(point);
 export const gains = (a: Point, b: Point, doubt = 1) =>
   (!keepsUp(a) || !a.timed || isQuicker(a, b)) && b.responses >= FEW && rises(a, b, 'rate', doubt);
 export const hasMoreDemand = (a: Point, b: Point, doubt = 1) =>
-  rises(a, b, 'demand', doubt, CHANGE ** 2);
+  rises(a, b, 'demand', doubt, CHANGE * CHANGE);
 /** Reports whether `b` serves less, although its load is not lower. */
 export const servesLess = (a: Point, b: Point) => rises(b, a, 'rate') && !hasMoreDemand(b, a);
 
@@ -32,13 +32,12 @@ export function failsMore(a: Point, b: Point): boolean {
 
 /** The median says nothing about rare misses. */
 const isQuicker = (a: Point, b: Point, doubt = 1) =>
-  !(a.missed && hasRareMisses(a)) &&
-  b.latencyMs * (CHANGE + (doubt * noiseIn(a, b)) / 2) < a.latencyMs;
+  !(a.missed && hasRareMisses(a)) && b.latencyMs * (CHANGE + doubt * noiseIn(a, b)) < a.latencyMs;
 
 export function falls(share: 'missed' | 'failed', a: Point, b: Point): boolean {
   const [high, low] = [a[share] ?? 0, b[share] ?? 0];
   const pooled = (high * sizeOf(a) + low * sizeOf(b)) / (sizeOf(a) + sizeOf(b));
-  return high > CHANGE * low + Math.sqrt(pooled * (1 - pooled)) * noiseIn(a, b);
+  return high > CHANGE * low + MARGIN * Math.sqrt(pooled * (1 - pooled)) * noiseIn(a, b);
 }
 
 const sizeOf = ({ timed, responses }: Point) => timed || responses;

@@ -6,8 +6,9 @@ import { check } from './check.ts';
 import { hasRareMisses, servesLess } from './comparison.ts';
 import { isConclusive, isMet, isMissed, isSilent, isUnanswered } from './misses.ts';
 import { learn, type Sizing, steadyCount } from './steady.ts';
-import { isBurst, measure, usualNeed, withStep } from './step.ts';
-import { ENOUGH, pointOf, type RouteWindow, type Situation, windowsSince } from './windows.ts';
+import { GROWTH, isBurst, measure, usualNeed, withStep } from './step.ts';
+import type { RouteWindow, Situation } from './windows.ts';
+import { ENOUGH, MARGIN, pointOf, windowsSince } from './windows.ts';
 
 /** Returns the next state and the proposal of a latency or concurrency metric. */
 export function control(known: State, s: Situation): Sizing & { isBlind?: boolean } {
@@ -30,12 +31,12 @@ export function control(known: State, s: Situation): Sizing & { isBlind?: boolea
   }
   const oneTask = Math.max(state.limitRate, state.provenRate, bottleneck?.peakRate ?? 0);
   // The count that a bottleneck allows falls with the load.
-  const byRate = (2 * current.arrivals) / Math.max(oneTask, 1000 / Math.max(1000, s.slowMs));
-  const allowed = bottleneck && Math.min(bottleneck.replicas, byRate, 1.5 * usualNeed(current, s));
+  const byRate = (MARGIN * current.arrivals) / Math.max(oneTask, 1000 / Math.max(1000, s.slowMs));
+  const allowed = Math.min(bottleneck?.replicas ?? 0, byRate, GROWTH.min * usualNeed(current, s));
   const sizing = bottleneck ? { replicas: ceil(allowed || 1), state } : steadyCount(state, s);
   // While requests get no response, nothing shows that fewer tasks would do. The long polls that remain at night, and
   // the abandoned requests of one client, are too few to count.
-  const matters = current.arrivals > Math.max(oneTask, 1.5) / 2 && !s.isFlood;
+  const matters = current.arrivals > Math.max(oneTask, 1.5) / MARGIN && !s.isFlood;
   const isBlindIn = (one: RouteWindow) =>
     (matters && isUnanswered(one)) || (!!bottleneck && isSilent(one));
   // Surplus tasks can cause brief collapses behind a bottleneck, so those only postpone the scale-down.
@@ -71,15 +72,15 @@ function reviewOf(bottleneck: Bottleneck, s: Situation): 'holds' | 'doubted' | '
   if (after === undefined) return 'gone';
   const windows = windowsSince(s, atMs);
   const window = hasRareMisses(after) ? s.windows.long : s.current;
-  const isDue = s.nowMs >= probeAtMs;
+  const [isDue, isUndone] = [s.nowMs >= probeAtMs, s.ready <= replicas];
   if (windows.includes(s.windows.short) && isBurst(after, s)) return 'doubted';
   if (!windows.includes(window)) return 'holds';
   // Errors that remain without the added tasks have another cause.
-  if (isHarmful && s.ready <= replicas && window.failed > (after.failed || 1) / 2) return 'gone';
+  if (isHarmful && isUndone && window.failed > (after.failed || 1) / MARGIN) return 'gone';
   // Requests that hang reach the route's timeout. Without one for so long, they are WebSockets or streams.
   if (isSilent(window)) return isDue ? 'gone' : 'holds';
   const hasEnded = isDue || (!isHarmful && isConclusive(window, after));
   if (isMet(window, s, replicas)) return hasEnded ? 'gone' : 'holds';
-  const hasLost = !isHarmful && s.ready <= replicas && servesLess(after, pointOf(window));
+  const hasLost = !isHarmful && isUndone && servesLess(after, pointOf(window));
   return isDue || hasLost ? 'doubted' : 'holds';
 }

@@ -4,7 +4,7 @@ import type { TrafficReader, TrafficWindow } from '../../integrations/traffic/ty
 import { rounded } from '../recorded-inputs.ts';
 import type { Windows } from '../signals.ts';
 import type { MetricInput } from '../types.ts';
-import { FEW, WINDOW_MS } from './windows.ts';
+import { FEW, MARGIN, WINDOW_MS } from './windows.ts';
 
 /** Summarizes a service's traffic for a decision. */
 export function routedInput(
@@ -46,7 +46,7 @@ function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: M
   const shareOf = (count: number, total = ended) => rounded(Math.max(0, count / total) || 0);
   const medianMs = rounded(histogram.latencyQuantileMs(counts, 0.5) ?? 0);
   const latencyMs = rounded(histogram.latencyQuantileMs(waits, percentile) ?? 0);
-  const boundMs = Math.min(1.1 * histogram.totalLatencyMs(counts), 2 * ended * latencyMs);
+  const boundMs = Math.min(1.1 * histogram.totalLatencyMs(counts), MARGIN * ended * latencyMs);
   const quickMs = unserved <= requests / 100 && histogram.besideClusterMs(counts, waits, targetMs);
   return {
     lengthMs: windowMs,

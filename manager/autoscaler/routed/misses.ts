@@ -1,7 +1,7 @@
 // Decides whether the traffic in a window misses the target.
 import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { RouteWindow, Situation } from './windows.ts';
-import { countIn, ENOUGH, FEW, noiseOf, RARE, UTILIZATION, WINDOW_MS } from './windows.ts';
+import { countIn, ENOUGH, FEW, MARGIN, noiseOf, RARE, UTILIZATION, WINDOW_MS } from './windows.ts';
 
 /** Hardly anyone is served if tasks respond to fewer than this fraction of the arrivals. */
 const NOBODY = 0.1;
@@ -19,10 +19,10 @@ export function isMissed(window: RouteWindow, s: Situation): boolean {
   const isShort = window.lengthMs < windows.stable.lengthMs;
   if (isShort && rules.fast.disabled) return false;
   // Only its beginning distinguishes a hang of a few clients from open WebSockets.
-  const hangs = s.isLatency && isSilent(window) && window.concurrent > windows.long.concurrent * 2;
-  if (hangs || isUnanswered(window)) return window !== windows.fast;
+  const hangs = isSilent(window) && window.concurrent > MARGIN * windows.long.concurrent;
+  if ((s.isLatency && hangs) || isUnanswered(window)) return window !== windows.fast;
   const ended = countIn(window.rate, window);
-  const chance = noiseOf(ended) * (Math.sqrt(missBudget) + noiseOf(ended) / 2);
+  const chance = MARGIN * noiseOf(ended) * (Math.sqrt(missBudget) + noiseOf(ended));
   if (ended < FEW || (s.isLatency && !isTelling(window, s))) return false;
   const isHopeless = isUnreachable(s, isShort ? s.current : window);
   // Queues form randomly for a second or two, so a short window needs more.
@@ -42,7 +42,7 @@ export function isTelling(window: RouteWindow, { slowMs }: Situation): boolean {
 /** Reports whether a window shows that the misses at an earlier point have ended. Rare ones can pause by chance, so they must have halved. */
 export function isConclusive(window: RouteWindow, { missed }: OperatingPoint): boolean {
   const isLarge = countIn(window.rate, window) >= Math.max(ENOUGH, FEW / (missed || 1));
-  return (isLarge || window.lengthMs >= WINDOW_MS.long) && window.missed <= (missed || 1) / 2;
+  return (isLarge || window.lengthMs >= WINDOW_MS.long) && window.missed <= (missed || 1) / MARGIN;
 }
 
 /** Reports whether one client's abandoned requests are the only misses: the others get quick responses, or even a queue serves nobody. */
@@ -61,7 +61,7 @@ export function isUnanswered(window: RouteWindow): boolean {
 
 /** Reports whether requests are in progress and none has ended. They can also be WebSockets, streams or uploads. */
 export const isSilent = ({ timed, rate, concurrent }: RouteWindow) =>
-  timed + rate === 0 && concurrent >= FEW / 2;
+  timed + rate === 0 && concurrent >= FEW / MARGIN;
 
 /** Reports whether the latency would be above the target even without any queueing. Lost requests deserve a step first, unless they are one client's. */
 export function isUnreachable(s: Situation, window = s.current): boolean {

@@ -10,12 +10,10 @@ import { control } from './control.ts';
 import { isMet, isOnlyFlood } from './misses.ts';
 import { findingOf, summaryOf, valueIn, withRecords } from './report.ts';
 import { propose } from './steady.ts';
-import { countIn, ENOUGH, windowsSince } from './windows.ts';
+import { countIn, ENOUGH, MARGIN, windowsSince } from './windows.ts';
 
 /** At zero replicas, a lower mean of requests in progress comes from requests that the proxies answer themselves. */
 const HELD_REQUEST = 0.5;
-/** For a concurrency metric, responses are slow if their median exceeds the usual one by this factor. */
-const SLOWDOWN = 2;
 
 /** Evaluates a metric from the proxies' measurements. */
 export function readRouted(
@@ -38,7 +36,7 @@ export function readRouted(
   const empty: Read = { ...unmeasuredRead(name, target, NO_SAMPLES), unit, isRouted: true };
   if (windows === undefined) return { ...empty, capacity: known };
 
-  const slowMs = isLatency ? target : SLOWDOWN * (known?.usualMs || Infinity);
+  const slowMs = isLatency ? target : MARGIN * (known?.usualMs || Infinity);
   const fleet = { replicas, ready, maxReplicas: limitsAt(rules, nowMs).max, nowMs, updating };
   const goal = { isLatency, target, slowMs, missBudget: 1 - rule.percentile };
   const { fast, short, stable, long } = windows;

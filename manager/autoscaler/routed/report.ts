@@ -66,9 +66,8 @@ export function findingOf(state: CapacityState, replicas: number, s: Situation):
   if (trial) return isCalm ? undefined : trialFinding(trial, s.replicas, pointText);
   if (bottleneck) return bottleneckFinding(bottleneck, replicas, pointText);
   // Slow responses of the first task after a start from zero do not show a bottleneck.
-  const warm = windowsSince(s, wokenAtMs + s.warmupMs);
-  const isEvident = warm.includes(s.current) && s.current.missed * s.current.timed >= FEW;
-  if (!isEvident || !isUnreachable(s)) return undefined;
+  const isWarm = windowsSince(s, wokenAtMs + s.warmupMs).includes(s.current);
+  if (!isWarm || s.current.missed * s.current.timed < FEW || !isUnreachable(s)) return undefined;
   const observed = 'responses are slow although requests do not queue';
   return { reason: 'bottleneck', message: `more replicas do not help: ${observed}`, observed };
 }

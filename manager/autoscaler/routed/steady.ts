@@ -2,7 +2,8 @@
 import type { CapacityState as State } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import { ceil, proposeByTotal, toleranceOf } from '../ratio.ts';
 import { isUnreachable } from './misses.ts';
-import { countIn, ENOUGH, noiseOf, type Situation, UTILIZATION, windowsSince } from './windows.ts';
+import type { Situation } from './windows.ts';
+import { countIn, ENOUGH, MARGIN, noiseOf, UTILIZATION, windowsSince } from './windows.ts';
 
 /** The fraction of the tasks that one step keeps while their capacity is unknown. */
 const EXPLORATION_STEP = 0.8;
@@ -30,7 +31,7 @@ export function steadyCount(state: State, s: Situation): Sizing {
   // Requests pile up behind a stalled dependency, so a sudden rise counts only as far as more responses explain it.
   const explained = state.usualMs && stable.timed >= ENOUGH ? fast.rate / stable.rate : Infinity;
   const burst = s.isLatency
-    ? byRate(fast.arrivals * (1 - noiseOf(countIn(fast.arrivals, fast))))
+    ? byRate(fast.arrivals * (1 - MARGIN * noiseOf(countIn(fast.arrivals, fast))))
     : byCount(Math.min(fast.concurrent, concurrent * explained || 0));
   const { replicas } = propose(isSettled ? demand : Math.min(demand, s.replicas), s);
   const known = { ...(isSettled && { burst }), ...(stable.medianMs <= s.slowMs && { demand }) };
@@ -46,7 +47,7 @@ function reduced(state: State, s: Situation): number {
   // Slow requests can occupy workers, which shows only once they delay others. Their tasks are therefore removed in steps.
   if (quickBusy !== undefined && isSettled && missed > UTILIZATION * s.missBudget)
     return Math.min(ceil(window.busy / UNQUEUED), Math.max(explored, ceil(quickBusy / UNQUEUED)));
-  if (window.lost > s.missBudget || window.rejected > s.missBudget / 2) return s.ready;
+  if (window.lost > s.missBudget || window.rejected > s.missBudget / MARGIN) return s.ready;
   // A queue with one server has a latency that is proportional to 1 / (1 - utilization).
   const affordable = 1 - ((1 - window.busy / s.ready) * window.latencyMs) / s.target;
   const utilization = isUnreachable(s) ? UNQUEUED : Math.max(NEGLIGIBLE, affordable);
@@ -66,9 +67,10 @@ export function learn(state: State, s: Situation): State {
   if (!hasMargin(state, s)) return known;
   const rate = window.answered / s.ready;
   // Requests have become cheaper if the tasks would be idle for much of the time at their supposed capacity. A short backlog needs more idle time.
-  const isLight = (!s.isLatency || window.latencyMs <= s.target / 2) && !s.windows.long.rejected;
+  const isQuick = !s.isLatency || window.latencyMs <= s.target / MARGIN;
   const share = state.rejectsAtLimit ? UNQUEUED : UTILIZATION;
-  const safeRate = isLight ? (share * window.answered) / window.busy : 0;
+  const safeRate =
+    isQuick && !s.windows.long.rejected ? (share * window.answered) / window.busy : 0;
   const limitRate = state.limitRate && Math.max(state.limitRate, rate, safeRate);
   return { ...known, provenRate: Math.max(state.provenRate, rate), limitRate };
 }

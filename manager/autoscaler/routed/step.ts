@@ -5,7 +5,7 @@ import { ceil } from '../ratio.ts';
 import type { Trial } from '../trial/objective.ts';
 import { demandOf, hasMoreDemand } from './comparison.ts';
 import type { Measurement, RouteWindow, Situation } from './windows.ts';
-import { FEW, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
+import { ENOUGH, FEW, MARGIN, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
 
 /** The time in which the tasks should work off the requests that wait. */
 export const DRAIN_S = 8;
@@ -13,8 +13,6 @@ export const DRAIN_S = 8;
 export const GROWTH = { min: 1.5, max: 2 } as const;
 /** Tasks that serve less than this fraction of what they have served before are probably limited by something else. */
 export const UNDERUSED = 0.6;
-/** For 30 s after a change of the count, new tasks can be cold, and a miss is the result of a scale-down. */
-const isRecent = (atMs: number, s: Situation) => s.nowMs - atMs < 30_000;
 
 /** Measures by a window. Without one, it uses the newest samples of a queue, if they began after `sinceMs`. */
 export function measure(window: RouteWindow | undefined, sinceMs: number, s: Situation) {
@@ -31,7 +29,7 @@ export function measure(window: RouteWindow | undefined, sinceMs: number, s: Sit
 /** Measures by the proxies' newest samples, which show a burst three seconds before the windows do. */
 function measureQueue({ ready, rules, windows }: Situation): Measurement | undefined {
   const { queue, fast, stable } = windows;
-  if (rules.fast.disabled || !queue || queue.waiting < ready + FEW / 2) return undefined;
+  if (rules.fast.disabled || !queue || queue.waiting < ready + FEW / MARGIN) return undefined;
   const { arrivedPerSecond, answeredPerSecond, waiting, windowMs } = queue;
   const responses = Math.round((answeredPerSecond * windowMs) / 1000);
   // The samples omit the proxies that have no queue.
@@ -39,7 +37,7 @@ function measureQueue({ ready, rules, windows }: Situation): Measurement | undef
   const rate = Math.max(answeredPerSecond, demand > arrivedPerSecond ? fast.answered : 0);
   const sample = { replicas: ready, demand, rate, waiting, responses, windowMs };
   const point = { ...sample, timed: 0, latencyMs: 0, failed: stable.failed };
-  return { point, showsCapacity: queue.isSaturated && responses >= FEW / 2 };
+  return { point, showsCapacity: queue.isSaturated && responses >= FEW / MARGIN };
 }
 
 /** Reports whether the load has just risen beyond that of `point`, and overloads the tasks. */
@@ -72,21 +70,22 @@ export function withStep(state: State, trial: Partial<Trial>, now: Measurement, 
   const { limitRate = 0, provenRate = 0 } = isConfirmed && trial.before ? {} : state;
   const atLeast = Math.max(peak, limitRate, provenRate);
   // The estimate errs towards fewer tasks, because a further step is quicker than a scale-down.
-  const measured = (before.rate / ready) * (1 + noiseOf(before.responses) / 2);
+  const measured = (before.rate / ready) * (1 + noiseOf(before.responses));
   const known = showsCapacity && measured >= UNDERUSED * atLeast ? measured : limitRate;
   const capacity = known > 0 && needOf(before, known) > ready ? known : undefined;
   const growth = Math.min(GROWTH.max, Math.max(GROWTH.min, needOf(before, atLeast || 1) / ready));
-  // A small service shows its burst late and by few requests, so a single task would come too late.
-  const isSmall = before.waiting && demandOf(before) < 2 * FEW;
-  const least = isSmall && !isRecent(state.wokenAtMs, s) ? ready + 2 : 0;
+  // A small service shows its burst late and by few requests, so a single task would come too late. Held requests are no burst.
+  const isAwake = s.nowMs - state.wokenAtMs > s.windows.stable.lengthMs;
+  const least = isAwake && before.waiting && demandOf(before) < ENOUGH ? ready + 3 : 0;
   const replicas = Math.max(least, ceil(capacity ? needOf(before, capacity) : growth * ready));
   // The tasks look too quick in a queue's first second, when static files overtake the pages, and by chance in a shorter sample.
   const isReliable = !before.waiting || (trial.before && (before.windowMs ?? 0) > 900);
   const peakRate = Math.max(peak, showsCapacity && isReliable ? before.rate / ready : 0);
   const startedAtMs = trial.before?.replicas === ready ? since : s.nowMs;
   const step = { before, replicas, capacity, peakRate, isConfirmed, startedAtMs, readyAtMs: 0 };
-  // Idle time later corrects the capacity of cold tasks, unless they reject requests.
+  // After a recent change, a miss comes from a scale-down or from cold tasks. Idle time corrects their capacity later, unless they reject requests.
+  const isRecent = s.nowMs - state.changedAtMs < 30_000;
   const isCold = !state.reducedAtMs && (!trial.before || !!now.window?.rejected);
   const cause = isCold ? { isPeakUncertain: true } : !trial.before && { isConfirmed: true };
-  return { ...state, trial: { ...trial, ...step, ...(isRecent(state.changedAtMs, s) && cause) } };
+  return { ...state, trial: { ...trial, ...step, ...(isRecent && cause) } };
 }

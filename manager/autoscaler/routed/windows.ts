@@ -69,6 +69,8 @@ export const FEW = 8;
 export const ENOUGH = 30;
 /** If a smaller share of the requests misses the target, the others were served as they arrived. */
 export const RARE = 1 / 3;
+/** A value is clearly above or below another one if they differ by this factor, or by this many standard deviations. */
+export const MARGIN = 2;
 
 /** Returns the windows that began after `sinceMs`, shortest first. */
 export function windowsSince({ windows, nowMs }: Situation, sinceMs: number): RouteWindow[] {
@@ -84,5 +86,5 @@ export function pointOf(window: RouteWindow, replicas = 1, waiting = 0): Point {
 }
 
 export const countIn = (rate: number, { lengthMs }: RouteWindow) => (rate * lengthMs) / 1000;
-/** Returns the relative error that chance can cause in a count. */
-export const noiseOf = (count: number) => 2 / Math.sqrt(Math.max(1, count));
+/** Returns the standard deviation of a count of random events, as a fraction of the count. */
+export const noiseOf = (count: number) => 1 / Math.sqrt(Math.max(1, count));

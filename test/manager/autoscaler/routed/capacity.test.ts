@@ -50,6 +50,18 @@ test('a short sample of the queue does not raise the peak rate of a task', (t) =
   t.is(peakAfter(1_000), 9);
 });
 
+test('a small burst adds three tasks, unless the first task has just started', (t) => {
+  const point = { ...sample(1, 2, 1_000), demand: 20, waiting: 6 };
+  const replicasAt = (ageMs: number) =>
+    withStep(
+      { ...STATE, wokenAtMs: NOW_MS - ageMs },
+      {},
+      { point, showsCapacity: false },
+      situation(),
+    ).trial.replicas;
+  t.deepEqual([replicasAt(5_000), replicasAt(20_000)], [2, 4]);
+});
+
 for (const [served, isBottleneck] of [
   [19.9, false],
   [12, true],
