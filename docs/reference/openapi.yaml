@@ -10753,6 +10753,25 @@ components:
             required:
               - Service
               - Volume
+        VolumeCopies:
+          description: The nodes on which the services that join a placement group have their copies of local volumes.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              Volume:
+                type: string
+              NodeID:
+                type: string
+              NodeName:
+                type: string
+            required:
+              - Service
+              - Volume
+              - NodeID
+              - NodeName
         KeptCounts:
           description: The autoscaled services that keep their present replica count, whatever count the release's spec has.
           type: array

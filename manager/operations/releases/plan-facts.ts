@@ -8,6 +8,7 @@ import type {
   EarlierSpec,
   FormerVolume,
   PlanFacts,
+  ServiceCopy,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
@@ -15,6 +16,7 @@ import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/vers
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import type { Facts, Transition } from '../../../shared/project/plan/facts.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
+import { joinedVolumes } from '../../../shared/project/plan/group-copies.ts';
 import { refusedFindings } from '../../../shared/project/plan/json-facts.ts';
 import { placesOf } from '../../../shared/project/plan/places.ts';
 import { planChanges, storageInQuestion } from '../../../shared/project/plan/plan.ts';
@@ -23,6 +25,8 @@ import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
 import { localEnd, transferDenial } from '../../api/control/permissions/transfers.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
+import { hostnameOf } from '../../model/volumes/claims.ts';
+import { nodeOfCopy } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
 import type { Entry } from './plan.ts';
@@ -43,6 +47,7 @@ export function destructiveFindings(
     keepsData,
     rotatedSecrets: rotatedAmong(view, entries),
     deniedSources: deniedAmong(view, caller, entries),
+    volumeCopies: joinedCopies(view, entries),
   };
   return refusedFindings(planChanges(transitionOf(entries), facts), facts, allowsEmpty);
 }
@@ -106,6 +111,7 @@ export function factsFor(
     envFiles: undefined,
     formerVolumes: [],
     deniedSources: deniedAmong(view, caller, entries),
+    volumeCopies: joinedCopies(view, entries),
     keptCounts: entries.flatMap((entry) => (keepsCount(entry, isRollback) ? entry.name : [])),
   };
 }
@@ -127,6 +133,21 @@ export function formerVolumesOf(view: ReadView, entries: readonly Entry[]): Form
     .flatMap(({ volume, services }) =>
       services.filter((name) => created.has(name)).map((service) => ({ service, volume })),
     );
+}
+
+/** Returns the copies of the local volumes that services bring into a placement group. */
+function joinedCopies(view: ReadView, entries: readonly Entry[]): ServiceCopy[] {
+  const byVolume = Map.groupBy(
+    joinedVolumes(transitionOf(entries)),
+    ({ place }) => place.storage.name,
+  );
+  return [...byVolume].flatMap(([volume, joined]) => {
+    const services = new Set(joined.flatMap(({ owner, others }) => [owner.name, ...others]));
+    return [...services].flatMap((service) => {
+      const nodeId = nodeOfCopy(view, service, volume);
+      return nodeId ? { service, volume, nodeId, nodeName: hostnameOf(view, nodeId) } : [];
+    });
+  });
 }
 
 /** Returns the local volumes and host paths of the services that the caller is not allowed to copy from or to. */

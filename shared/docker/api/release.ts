@@ -167,6 +167,13 @@ export type PlanFactsJson = Readonly<{
   EnvFiles?: readonly string[];
   /** The local volumes that the services to be created have used before they were removed. */
   FormerVolumes?: readonly Readonly<{ Service: string; Volume: string }>[];
+  /** The nodes on which the services that join a placement group have their copies of local volumes. */
+  VolumeCopies?: readonly Readonly<{
+    Service: string;
+    Volume: string;
+    NodeID: string;
+    NodeName: string;
+  }>[];
   /** The autoscaled services that keep their present replica count, whatever count the release's spec has. */
   KeptCounts?: readonly string[];
   /** The local volumes and host paths of the services that the caller is not allowed to mount, and so cannot copy. */

@@ -15,6 +15,9 @@ export type EarlierSpec = Readonly<{
 /** A service that stays on its digest although its tag has moved, because of data or because of its pull policy. */
 export type HeldImage = Readonly<{ service: string; image: string; heldBy: 'data' | 'policy' }>;
 
+/** The copy of a local volume that a service uses, or returns to. Of several replicas, the first one counts. */
+type VolumeCopy = Readonly<{ service: string; volume: string; nodeId: string; nodeName: string }>;
+
 /** A directory with files that tasks have written outside their mounts. */
 export type WrittenDirectory = Readonly<{ path: string; files: number; sizeBytes: number }>;
 
@@ -50,6 +53,8 @@ export type Facts = Readonly<{
   earlierSpecs?: readonly EarlierSpec[];
   /** The local volumes that the services to be created have used before they were removed. */
   formerVolumes?: readonly Readonly<{ service: string; volume: string }>[];
+  /** The copies of the volumes that `joinedVolumes` lists. */
+  volumeCopies?: readonly VolumeCopy[];
   /** The autoscaled services that keep their present replica count. */
   keptCounts?: readonly string[];
   /** The env files of the last deployment from files, if it has recorded them, and those of this deployment. */

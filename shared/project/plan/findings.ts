@@ -67,6 +67,13 @@ type Fields = {
   'data-replaced': Replaced & { from: Storage; isNew: boolean };
   /** `to` takes the path of an anonymous volume, which is deleted with its task. */
   'data-deleted': Replaced;
+  /** The service has its copy of `data` on `node`, and joins a placement group in which `others` have theirs on other nodes. */
+  'copy-replaced': AtPath & {
+    data: Storage;
+    node: string;
+    others: readonly Readonly<{ service: string; node: string }>[];
+    isStopped?: true;
+  };
   'secret-returns': OfService & { secret: string };
 
   /** `movedTo` is the path at which the service mounts the data instead. */
@@ -197,6 +204,7 @@ export type Finding<Code extends FindingCode = FindingCode> = {
 const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'data-replaced': 'destructive',
   'data-deleted': 'destructive',
+  'copy-replaced': 'destructive',
   'secret-returns': 'destructive',
   'data-unmounted': 'surprising',
   'data-left': 'surprising',

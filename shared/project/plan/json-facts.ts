@@ -19,6 +19,12 @@ export function factsOfJson(
     formerVolumes:
       json.FormerVolumes?.map(({ Service, Volume }) => ({ service: Service, volume: Volume })) ??
       [],
+    volumeCopies: (json.VolumeCopies ?? []).map(({ Service, Volume, NodeID, NodeName }) => ({
+      service: Service,
+      volume: Volume,
+      nodeId: NodeID,
+      nodeName: NodeName,
+    })),
     earlierSpecs: json.EarlierSpecs.map(({ Spec, Release, User = '' }) => ({
       spec: viewOfJson(Spec, networks),
       ...(Release !== undefined && { changedBy: { release: Release, user: User } }),

@@ -5,6 +5,7 @@ import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
+import { groupCopyFindings, joinedVolumes } from './group-copies.ts';
 import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
 import { settingFindings } from './settings.ts';
 import { writerFindings } from './writers.ts';
@@ -21,6 +22,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
   const findings = [
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
     ...withCarries(dataFindings(transition, facts), transition, facts),
+    ...groupCopyFindings(transition, facts),
     ...unusedFormerVolumes(transition, facts),
     ...writerFindings(transition, facts),
     ...databaseSettingFindings(transition, facts),
@@ -46,7 +48,8 @@ export function storageInQuestion(transition: Transition, facts: Facts = {}): st
     .filter((field): field is Storage => typeof field === 'object' && 'subpath' in (field ?? {}))
     .filter(({ kind, name }) => ['volume', 'host-path'].includes(kind) && !name.includes('{{'))
     .map(({ name }) => name);
-  return [...new Set(names)];
+  const joined = joinedVolumes(transition).map(({ place }) => place.storage.name);
+  return [...new Set([...names, ...joined.filter((name) => !name.includes('{{'))])];
 }
 
 /** Returns the services for which the plan can use the `VOLUME` paths of their current image. */
@@ -59,7 +62,8 @@ export function servicesWithNewVolumes(transition: Transition): string[] {
 /** Reports whether any facts about volumes and images could make the plan destructive. */
 export function mayBeDestructive(transition: Transition): boolean {
   const isHiding = ofClass(dataFindings(transition, {}), 'destructive').length > 0;
-  return isHiding || servicesWithNewVolumes(transition).length > 0;
+  const isJoining = joinedVolumes(transition).length > 0;
+  return isHiding || isJoining || servicesWithNewVolumes(transition).length > 0;
 }
 
 function withKeptCounts({ before, after }: Transition, { keptCounts = [] }: Facts): Transition {

@@ -105,6 +105,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `${service} loses its data at ${path}, because ${storageText(to)}${isNew && to.kind !== 'temporary' ? ', which is new,' : ''} replaces ${storageText(from)}`,
   'data-deleted': ({ service, path, to }) =>
     `${service} loses its data at ${path}, because ${storageText(to)} replaces an anonymous volume, which is deleted with its task`,
+  'copy-replaced': ({ service, path, data, node, others }) =>
+    `${service} can lose its data at ${path}, because its placement group runs on one node and uses only one copy of ${storageText(data)}. ${service} has its copy on ${node}, ${list(others.map((one) => `${one.service} has another on ${one.node}`))}, and the copies are not merged`,
   'secret-returns': ({ service, secret }) =>
     `${service} gets a value of secret ${secret} that "secret rotate" has replaced`,
   'data-unmounted': ({ service, path, from, movedTo }) =>
@@ -324,10 +326,15 @@ export function remedyText(finding: Finding, canCopy = true): string | undefined
 function remedyOf(finding: Finding, canCopy: boolean): string | undefined {
   if (finding.code === 'secret-returns')
     return `To keep the new value of secret ${finding.secret}, put it in the secret's file or variable, or declare the secret with "external: true" and "name: ${finding.secret}".`;
+  if (finding.code === 'copy-replaced') {
+    const { service, path, isStopped } = finding;
+    const first = preparationText(service, isStopped);
+    return `To keep the data of ${service} at ${path}, ${first}, ${saveText(service, path)}.`;
+  }
   if (finding.code !== 'data-replaced' && finding.code !== 'data-deleted') return undefined;
   const { service, path, to, obstacle, stopsReplicas, isStopped } = finding;
   const keep = `To keep the data of ${service} at ${path}`;
-  const copy = `save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after a deployment with --allow-destructive`;
+  const copy = saveText(service, path);
   const other = finding.code === 'data-deleted' ? copy : remountText(finding.from);
   if (obstacle === undefined && canCopy)
     return stopsReplicas
@@ -336,12 +343,20 @@ function remedyOf(finding: Finding, canCopy: boolean): string | undefined {
   if (obstacle === undefined || obstacle === 'not-writable') return `${keep}, ${other}.`;
   if (obstacle === 'needs-hosts' || obstacle === 'out-of-scope')
     return `${keep}, ask an administrator to apply this change. You cannot copy the data, because ${OBSTACLES[obstacle]}.`;
-  // `shoal cp` reads from a task.
-  const first = isStopped ? `start it with "shoal scale ${service}=1"` : 'stop its writes';
+  const first = preparationText(service, isStopped);
   const ways = other === copy ? copy : `${other}, or ${first}, ${copy}`;
   const hint =
     obstacle === 'in-use' ? ' With a new name for the volume, --keep-data can copy it.' : '';
   return `${keep}, ${ways}. Shoal cannot copy it, because ${OBSTACLES[obstacle]}.${hint}`;
+}
+
+function saveText(service: string, path: string): string {
+  return `save it with "shoal cp ${service}:${path} DIRECTORY", and copy it back after a deployment with --allow-destructive`;
+}
+
+/** Returns the step before `shoal cp`, which reads from a task. */
+function preparationText(service: string, isStopped: true | undefined): string {
+  return isStopped ? `start it with "shoal scale ${service}=1"` : 'stop its writes';
 }
 
 /** A Compose file does not name a directory inside a mount, or the volume of a bind or of an image's `VOLUME`. */

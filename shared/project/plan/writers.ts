@@ -6,7 +6,7 @@ import {
   repositoryOf,
   withoutDigest,
 } from '../../docker/reference.ts';
-import { PLACE_COPIES_LABEL, PLACE_GROUP_LABEL } from '../../labels/names.ts';
+import { PLACE_COPIES_LABEL } from '../../labels/names.ts';
 import { hasCacheVolumes } from '../../model/volume/classify.ts';
 import { sharesOneCopy } from '../../model/volume/copies.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
@@ -46,7 +46,7 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
       return [
         ...fewerReplicas(update, data),
         ...moreReplicas(update, stillUsed),
-        ...otherNodes(update, stillUsed, transition),
+        ...otherNodes(update, stillUsed),
         ...otherImage(update, [...stillUsed, ...next.filter(isRegained)]),
       ];
     }),
@@ -184,8 +184,7 @@ function otherWriters(transition: Transition, facts: Facts): Finding[] {
 }
 
 /** The managers record the node of a volume that belongs to one slot, and keep the slot's tasks with that volume. */
-function otherNodes(update: Update, data: readonly Place[], transition: Transition): Finding[] {
-  const { before, after } = update;
+function otherNodes({ before, after }: Update, data: readonly Place[]): Finding[] {
   const isRestricted = after.constraints.some(
     (one) => !before.constraints.some((earlier) => implies(earlier, one)),
   );
@@ -194,22 +193,9 @@ function otherNodes(update: Update, data: readonly Place[], transition: Transiti
     after.replicas !== undefined &&
     !hasCacheVolumes(after.labels) &&
     (!hasSeveralTasks(after) || sharesOneCopy(after.labels) || isOfSlot(before, place));
-  const ofNewMembers = placesOfNewMembers(update, transition);
-  const staysBehind = (place: Place) =>
-    (isRestricted && !isTracked(place)) || ofNewMembers.some((other) => isSame(place, other));
-  const kept = storageOf(data.filter((place) => isPerNode(place) && staysBehind(place)));
+  if (!isRestricted) return [];
+  const kept = storageOf(data.filter((place) => isPerNode(place) && !isTracked(place)));
   return kept.length === 0 ? [] : [{ code: 'data-stays-behind', service: after.name, kept }];
-}
-
-/** Returns the present places of the services that a service joins in a placement group. Each can have its own copy, and the group uses one. */
-function placesOfNewMembers({ before, after }: Update, transition: Transition): Place[] {
-  const groupOf = ({ labels }: ServiceView) => labels[PLACE_GROUP_LABEL];
-  const [earlier, group] = [groupOf(before), groupOf(after)];
-  if (group === undefined) return [];
-  return updatesOf(transition)
-    .filter((other) => other.after.name !== after.name && groupOf(other.after) === group)
-    .filter((other) => earlier === undefined || groupOf(other.before) !== earlier)
-    .flatMap((other) => placesOf(other.before));
 }
 
 /** Reports whether every node that meets one constraint meets the other. A bind's constraint lists node ids. */

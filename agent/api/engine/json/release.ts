@@ -288,6 +288,7 @@ export function factsJson({
   formerVolumes,
   keptCounts,
   deniedSources,
+  volumeCopies,
 }: PlanFacts): PlanFactsJson {
   return {
     Storage: storage as PlanFactsJson['Storage'],
@@ -300,6 +301,14 @@ export function factsJson({
     ...(envFiles && { EnvFiles: envFiles.names }),
     ...(keptCounts.length > 0 && { KeptCounts: keptCounts }),
     ...(deniedSources.length > 0 && { DeniedSources: deniedSources }),
+    ...(volumeCopies.length > 0 && {
+      VolumeCopies: volumeCopies.map(({ service, volume, nodeId, nodeName }) => ({
+        Service: service,
+        Volume: volume,
+        NodeID: nodeId,
+        NodeName: nodeName,
+      })),
+    }),
     ...(formerVolumes.length > 0 && {
       FormerVolumes: formerVolumes.map(({ service, volume }) => ({
         Service: service,

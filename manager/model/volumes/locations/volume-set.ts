@@ -197,6 +197,22 @@ export function locate(
 }
 
 /**
+ * Returns the id of the node whose copy of a volume a service uses, or would use if it mounted the volume again. If each
+ * replica has the copy of its node, the first replica counts, because it remains after a scale-down.
+ */
+export function nodeOfCopy(view: LocationView, name: string, volume: string): string | undefined {
+  const records = [...view.byKey('location', 'volume', volume)].sort(byId);
+  const listed = records.find(({ services }) => services.includes(name))?.nodeId;
+  const service = view.byName('service', name);
+  if (service === undefined) return listed;
+  const members = membersOf(view, service).sort((a, b) => a.slot - b.slot);
+  if (perNodeVolumes(service, service.spec?.task).includes(volume))
+    return activeTasks({ members }).find(hasStarted)?.nodeId ?? listed;
+  const member = members.find(({ volumes }) => volumes.includes(volume));
+  return member ? locate(view, member, volume)?.nodeId : listed;
+}
+
+/**
  * Reports whether the service of a record now has several replicas, each with the copy of its node, and one of them
  * runs where the member's own data is. That copy is as good as the recorded one, and needs no move.
  */

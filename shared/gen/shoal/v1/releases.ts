@@ -141,11 +141,21 @@ export interface PlanFacts {
   keptCounts: string[];
   /** The local volumes and host paths of the services that the caller is not allowed to mount, and so cannot copy. */
   deniedSources: string[];
+  /** The copies of the local volumes that services bring into a placement group. */
+  volumeCopies: ServiceCopy[];
 }
 
 export interface PlanFacts_StorageEntry {
   key: string;
   value: string;
+}
+
+/** The copy of a local volume that a service uses, or returns to. Of several replicas, the first one counts. */
+export interface ServiceCopy {
+  service: string;
+  volume: string;
+  nodeId: string;
+  nodeName: string;
 }
 
 /** A local volume that a removed service has used. The deployment creates a service of the same name. */
@@ -1346,6 +1356,7 @@ function createBasePlanFacts(): PlanFacts {
     formerVolumes: [],
     keptCounts: [],
     deniedSources: [],
+    volumeCopies: [],
   };
 }
 
@@ -1371,6 +1382,9 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     }
     for (const v of message.deniedSources) {
       writer.uint32(58).string(v!);
+    }
+    for (const v of message.volumeCopies) {
+      ServiceCopy.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -1447,6 +1461,14 @@ export const PlanFacts: MessageFns<PlanFacts> = {
             message.deniedSources.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.volumeCopies.push(ServiceCopy.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1481,6 +1503,7 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     message.formerVolumes = object.formerVolumes?.map((e) => FormerVolume.fromPartial(e)) || [];
     message.keptCounts = object.keptCounts?.map((e) => e) || [];
     message.deniedSources = object.deniedSources?.map((e) => e) || [];
+    message.volumeCopies = object.volumeCopies?.map((e) => ServiceCopy.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1548,6 +1571,97 @@ export const PlanFacts_StorageEntry: MessageFns<PlanFacts_StorageEntry> = {
     const message = createBasePlanFacts_StorageEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseServiceCopy(): ServiceCopy {
+  return { service: "", volume: "", nodeId: "", nodeName: "" };
+}
+
+export const ServiceCopy: MessageFns<ServiceCopy> = {
+  encode(message: ServiceCopy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.volume !== "") {
+      writer.uint32(18).string(message.volume);
+    }
+    if (message.nodeId !== "") {
+      writer.uint32(26).string(message.nodeId);
+    }
+    if (message.nodeName !== "") {
+      writer.uint32(34).string(message.nodeName);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceCopy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceCopy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.volume = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.nodeId = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.nodeName = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceCopy>): ServiceCopy {
+    return ServiceCopy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceCopy>): ServiceCopy {
+    const message = createBaseServiceCopy();
+    message.service = object.service ?? "";
+    message.volume = object.volume ?? "";
+    message.nodeId = object.nodeId ?? "";
+    message.nodeName = object.nodeName ?? "";
     return message;
   },
 };

@@ -1,9 +1,11 @@
 // Tests the managers' own check of a release's plan, and the facts that they give to clients.
+import assert from 'node:assert/strict';
 import test from 'ava';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { CheckDeploymentRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
 import {
+  PLACE_GROUP_LABEL,
   PLACE_VOLUME_LABEL,
   ROTATED_LABEL,
   STACK_LABEL,
@@ -56,6 +58,59 @@ test('a deployment or a rollback that replaces written data needs allowDestructi
   t.deepEqual(preview.facts?.storage, { old: 'written', new: 'written' });
   await world.client.rollBack(ALLOWED);
   t.like(await world.untilEnded(), { number: 3, state: 'deployed' });
+});
+
+/** Returns a service that writes to the volume `files`, on one node or as a member of a placement group. */
+function writer(key: string, place: Readonly<{ nodeId: string }> | 'grouped', replicas = 1) {
+  const volume = { labels: { [STACK_LABEL]: STACK } };
+  const isGrouped = place === 'grouped';
+  return spec(key, key, {
+    ...{ replicas, update: stopFirst, rollback: stopFirst },
+    labels: { [PLACE_VOLUME_LABEL]: 'follow', ...(isGrouped && { [PLACE_GROUP_LABEL]: 'db' }) },
+    task: {
+      container: { mounts: [{ type: 'volume', source: 'files', target: '/data', volume }] },
+      placement: { constraints: isGrouped ? [] : [`node.id==${place.nodeId}`] },
+    },
+  });
+}
+const GROUP = [writer('db', 'grouped'), writer('web', 'grouped')];
+
+/** Returns a stack whose oracle accepts separate copies of `files`, and its two nodes. */
+async function withTwoNodes() {
+  const world = await StackFixture.start();
+  world.cluster.ledger.untracked.add('files');
+  const [first, second] = [...world.store.all('node')].map(({ id }) => ({ nodeId: id }));
+  assert(first && second);
+  return { world, first, second };
+}
+
+for (const replicas of [1, 2]) {
+  test(`a group that gives up a copy needs allowDestructive, replicas: ${replicas}`, async (t) => {
+    const { world, first, second } = await withTwoNodes();
+    await world.deploy([writer('db', first), writer('web', second, replicas)], CHECKED);
+    await t.throwsAsync(world.submit(GROUP, CHECKED), {
+      code: 'failed-precondition',
+      message: /shop_web can lose its data at \/data, .* volume files\. .* shop_db has another on/,
+    });
+    t.deepEqual(world.summary(), ['1 deploy deployed']);
+    const changes = GROUP.map((one) => ({ action: 'update', name: one.name, spec: one }));
+    const request = { stack: STACK, deployment: { changes }, ...CHECKED };
+    const { facts } = await world.api().check(CheckDeploymentRequest.fromPartial(request));
+    t.like(facts, {
+      storage: { files: 'written' },
+      volumeCopies: [
+        { service: 'shop_db', volume: 'files', ...first },
+        { service: 'shop_web', volume: 'files', ...second },
+      ],
+    });
+    t.like(await world.deploy(GROUP, ALLOWED), { state: 'deployed' });
+  });
+}
+
+test('services that already share one copy can form a placement group', async (t) => {
+  const { world, first } = await withTwoNodes();
+  await world.deploy([writer('db', first), writer('web', first)], CHECKED);
+  t.like(await world.deploy(GROUP, CHECKED), { number: 2, state: 'deployed' });
 });
 
 test('the facts name the volumes that a service had before it was removed', async (t) => {

@@ -392,13 +392,6 @@ const SURPRISING: readonly Case[] = [
     /shop_web starts to write to volume shop_a, which shop_pg also writes/,
   ],
   [
-    'a new placement group whose members have their own copies',
-    { ...DATA, ...web({ volumes: ['a:/x'] }) },
-    { ...db(['a:/data'], GROUPED), ...web({ volumes: ['a:/x'], ...GROUPED }) },
-    ['data-stays-behind', 'data-stays-behind'],
-    /its data in volume shop_a stays/,
-  ],
-  [
     'another image with data',
     DATA,
     db(['a:/data'], { image: 'db:2' }),
@@ -806,11 +799,62 @@ test('a new service shows no count if an autoscaler decides it', (t) => {
   t.notRegex(textOf({}, { api: { 'x-autoscale': { min: 2, max: 6 } } }), /replicas/);
 });
 
-test('the members of an existing placement group leave no data behind', (t) => {
-  const group = (command: string) => ({
-    ...db(['a:/data'], GROUPED),
-    ...web({ volumes: ['a:/x'], command, ...GROUPED }),
-  });
-  const findings = planChanges(transitionOf(group('old'), group('new')), {});
-  t.deepEqual([...new Set(findings.map(classOf))], ['ordinary']);
+const APART = { ...DATA, ...web({ volumes: ['a:/x'] }) };
+const TOGETHER = { ...db(['a:/data'], GROUPED), ...web({ volumes: ['a:/x'], ...GROUPED }) };
+const copiesOn = (nodes: Readonly<Record<string, string>>): Facts => ({
+  volumeCopies: Object.entries(nodes).map(([key, node]) => ({
+    service: `shop_${key}`,
+    volume: 'shop_a',
+    nodeId: `id-${node}`,
+    nodeName: node,
+  })),
+});
+const SEPARATE = copiesOn({ db: 'h1', web: 'h2' });
+const losersOf = (before: Services, after: Services, facts = SEPARATE) =>
+  planChanges(transitionOf(before, after), facts).flatMap((one) =>
+    one.code === 'copy-replaced' ? one.service : [],
+  );
+
+test('a placement group whose members have separate copies of a volume is destructive', (t) => {
+  const transition = transitionOf(APART, TOGETHER);
+  t.deepEqual(storageInQuestion(transition), ['shop_a']);
+  t.regex(
+    textOf(APART, TOGETHER, SEPARATE),
+    /^Destructive: shop_web .* at \/x, .* volume shop_a\. shop_web has its copy on h2, shop_db has another on h1/m,
+  );
+  t.regex(
+    refusalText(planChanges(transition, SEPARATE)) ?? '',
+    /"shoal cp shop_db:\/data DIRECTORY".*\n.*"shoal cp shop_web:\/x DIRECTORY"/,
+  );
+  const stopped = { ...APART, ...db(['a:/data'], replicas(0)) };
+  t.regex(
+    refusalText(planChanges(transitionOf(stopped, TOGETHER), SEPARATE)) ?? '',
+    /start it with "shoal scale shop_db=1"/,
+  );
+});
+
+test('a new placement group endangers the copy of each writer that keeps the volume', (t) => {
+  const both = ['shop_db', 'shop_web'];
+  t.deepEqual(losersOf(APART, TOGETHER), both);
+  const scaled = {
+    ...TOGETHER,
+    ...web({ volumes: ['a:/x'], deploy: { ...GROUPED.deploy, replicas: 2 } }),
+  };
+  t.deepEqual(losersOf(scaled, TOGETHER), both, 'the label has no effect on two replicas');
+  t.deepEqual(losersOf(APART, { pg: TOGETHER.db, web: TOGETHER.web }), both, 'a renamed service');
+  t.deepEqual(losersOf({ ...DATA, ...web({ volumes: ['a:/x:ro'] }) }, TOGETHER), ['shop_db']);
+  const replaced = { ...TOGETHER, ...db(['b:/data', 'a:/old'], GROUPED) };
+  t.deepEqual(losersOf(APART, replaced), ['shop_web'], 'the path of db has its own finding');
+});
+
+test('a placement group with one copy, without data or without new members is ordinary', (t) => {
+  for (const [before, facts] of [
+    [APART, copiesOn({ db: 'h1', web: 'h1' })],
+    [APART, copiesOn({ db: 'h1' })],
+    [APART, { ...SEPARATE, ...storage('shop_a', 'unwritten') }],
+    [{ ...TOGETHER, web: { ...TOGETHER.web, command: 'old' } }, SEPARATE],
+  ] as const) {
+    const findings = planChanges(transitionOf(before, TOGETHER), facts);
+    t.deepEqual([...new Set(findings.map(classOf))], ['ordinary']);
+  }
 });
