@@ -169,6 +169,15 @@ function otherWriters(transition: Transition, facts: Facts): Finding[] {
       const kept = writesOf(after).filter((place) => overlaps(place, earlier));
       return { name: after.name, kept: kept.filter((place) => !isMarkedShared(after, place)) };
     });
+  const created = absentFrom(transition.after, transition.before);
+  // A new service is no additional writer if a removed one has written there for each of the new ones.
+  const isSuccessor = (service: ServiceView, place: Place) => {
+    const count = (services: readonly ServiceView[]) =>
+      services
+        .filter((one) => isJob(one) === isJob(service) && overlaps(place, writesOf(one)))
+        .reduce((sum, { replicas = 1 }) => sum + replicas, 0);
+    return created.includes(service) && count(created) <= count(removed);
+  };
   return transition.after.flatMap((service) => {
     const earlier = writesOf(transition.before.find(({ name }) => name === service.name));
     return writesOf(service).flatMap((place): Finding[] => {
@@ -176,7 +185,7 @@ function otherWriters(transition: Transition, facts: Facts): Finding[] {
       const other = writers.find(
         ({ name, kept }) => name !== service.name && overlaps(place, kept),
       );
-      if (other === undefined) return [];
+      if (other === undefined || isSuccessor(service, place)) return [];
       const fields = { data: place.storage, isPerNode: isPerNode(place), other: other.name };
       return [{ code: 'second-writer', service: service.name, ...fields }];
     });

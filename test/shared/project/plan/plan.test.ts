@@ -858,3 +858,13 @@ test('a placement group with one copy, without data or without new members is or
     t.deepEqual([...new Set(findings.map(classOf))], ['ordinary']);
   }
 });
+
+test('renamed services that already share a volume are no second writers', (t) => {
+  const [store, site] = [APART.db, APART.web];
+  const secondWriters = (after: Services) =>
+    planChanges(transitionOf(APART, after)).filter(({ code }) => code === 'second-writer').length;
+  t.is(secondWriters({ store, site }), 0);
+  t.is(secondWriters({ store, web: site }), 0);
+  t.not(secondWriters({ store, site, worker: site }), 0);
+  t.not(secondWriters({ store, site: { ...site, ...replicas(2) } }), 0);
+});
