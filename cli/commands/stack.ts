@@ -234,6 +234,7 @@ export const rollback = command({
     const options = {
       consent: flags,
       fileChoices: fileChoicesOf(flags),
+      timeoutMs: body.TimeoutMs,
       detach: flags.detach ?? false,
       reporting: reportingOf(flags),
     };

@@ -1,6 +1,6 @@
 // The only polling loop of the client. Every wait for the cluster, and every repeated request, goes through `follow`.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { ConnectionLostError, DaemonGoneError } from '../../engine/io/connection.ts';
@@ -16,6 +16,10 @@ const NOT_MANAGER_MS = 20_000;
 /** A shorter outage, such as most elections, is not reported. */
 const QUIET_MS = 2_000;
 const REMINDER_MS = 30_000;
+/** How long a poll can take although the user's timeout has elapsed. It covers most elections. */
+const GRACE_MS = 5_000;
+/** A timer with a longer delay fires at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
 
 export type Operation = Readonly<{
   /** Completes "waiting for ...", for example `release 4`. */
@@ -27,6 +31,11 @@ export type Operation = Readonly<{
   intervalMs?: number | undefined;
   /** How long polls can fail in a row. The default is two minutes. */
   outageMs?: number | undefined;
+  /**
+   * Returns the monotonic time at which the user's timeout elapses. After that time, the wait ends unless polls succeed. A
+   * successful poll never ends it, because the operation then applies the timeout itself.
+   */
+  deadlineMs?: (() => number) | undefined;
   /** Selects the errors after which the poll is repeated. The default accepts lost connections and server errors. */
   isTransient?: (error: unknown) => boolean;
   /** Omits the progress line, because the terminal shows the output of a remote process. */
@@ -39,6 +48,9 @@ export type Poll<T> = (show: (progress: string) => void) => Promise<T | undefine
 
 /** The managers were unavailable for too long, so the outcome of an operation is unknown. */
 export class OutageError extends Error {}
+
+/** The user's timeout has elapsed during an outage. A request can still be open. */
+export class DeadlineError extends OutageError {}
 
 const polls = new AsyncLocalStorage<true>();
 
@@ -58,7 +70,9 @@ export function outsidePoll<T>(work: () => Promise<T>): Promise<T> {
  * error of `poll` at once. `poll` decides when the operation has taken too long.
  */
 export async function follow<T>(operation: Operation, poll: Poll<T>): Promise<T> {
-  const { subject, signal, intervalMs = POLL_MS, clock = systemClock } = operation;
+  const { subject, intervalMs = POLL_MS, clock = systemClock } = operation;
+  const deadline = operation.deadlineMs && new Deadline(operation, operation.deadlineMs, clock);
+  const signal = deadline?.signal ?? operation.signal;
   const { isTransient = isFailure } = operation;
   const startMs = clock.monotonicMs();
   let outage: Outage | undefined;
@@ -74,11 +88,13 @@ export async function follow<T>(operation: Operation, poll: Poll<T>): Promise<T>
         outage?.end();
         outage = undefined;
         if (result !== undefined) return result;
+        deadline?.renew();
       } catch (error) {
         signal?.throwIfAborted();
         if (!isTransient(error)) throw error;
         outage ??= new Outage(operation, clock);
         outage.record(error);
+        deadline?.record(error);
       }
       const seconds = Math.floor((clock.monotonicMs() - startMs) / 1_000);
       if (!operation.isSilent)
@@ -86,6 +102,7 @@ export async function follow<T>(operation: Operation, poll: Poll<T>): Promise<T>
       await sleep(clock, outage?.retryMs ?? intervalMs, signal);
     }
   } finally {
+    deadline?.cancel();
     clearStatus();
   }
 }
@@ -104,6 +121,55 @@ export async function followUntil(
     if (!isLate) return undefined;
     throw new Error(`timed out after ${withinMs / 1000} s waiting for ${subject}: see "${check}"`);
   });
+}
+
+/** Aborts a wait whose polls fail or hang when the user's timeout has elapsed. */
+class Deadline {
+  /** Also aborts with the signal of the operation. */
+  readonly signal: AbortSignal;
+  readonly #elapsed = new AbortController();
+  readonly #operation: Operation;
+  readonly #deadlineMs: () => number;
+  readonly #clock: Clock;
+  #timer: Timer | undefined;
+  #cause: unknown;
+
+  constructor(operation: Operation, deadlineMs: () => number, clock: Clock) {
+    this.#operation = operation;
+    this.#deadlineMs = deadlineMs;
+    this.#clock = clock;
+    this.signal = AbortSignal.any([this.#elapsed.signal, operation.signal ?? []].flat());
+    this.renew();
+  }
+
+  /** Restarts the timer after a successful poll. */
+  renew(): void {
+    this.cancel();
+    this.#cause = undefined;
+    const delayMs = Math.max(this.#deadlineMs() - this.#clock.monotonicMs(), GRACE_MS);
+    if (delayMs <= MAX_TIMER_MS) this.#timer = this.#clock.after(delayMs, () => this.#expire());
+  }
+
+  /** Keeps the error of a failed poll for the message. */
+  record(error: unknown): void {
+    this.#cause = error;
+  }
+
+  cancel(): void {
+    this.#timer?.cancel();
+  }
+
+  #expire(): void {
+    const { subject, check } = this.#operation;
+    const cause = this.#cause;
+    const reason = cause === undefined ? 'the daemon does not respond' : messageOf(cause);
+    const message = `timed out waiting for ${subject} without a working manager: ${reason}\n${unknownResultText(check)}`;
+    this.#elapsed.abort(new DeadlineError(message, { cause }));
+  }
+}
+
+function unknownResultText(check: string): string {
+  return `The result is unknown, and the operation may still be running. To check, run "${check}"`;
 }
 
 /** A series of failed polls. */
@@ -131,7 +197,7 @@ class Outage {
       error instanceof NotManagerError ? (this.#notManagerSinceMs ?? nowMs) : undefined;
     if (lastedMs >= outageMs || nowMs - (this.#notManagerSinceMs ?? nowMs) >= NOT_MANAGER_MS) {
       throw new OutageError(
-        `gave up waiting for ${subject} after ${Math.round(lastedMs / 1_000)} s without a working manager: ${messageOf(error)}\nThe operation may still be running. To check, run "${check}"`,
+        `gave up waiting for ${subject} after ${Math.round(lastedMs / 1_000)} s without a working manager: ${messageOf(error)}\n${unknownResultText(check)}`,
         { cause: error },
       );
     }

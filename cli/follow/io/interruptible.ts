@@ -3,6 +3,7 @@ import { sleep } from '../../../shared/clock.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
+import { DeadlineError } from './follow.ts';
 
 /** Time for an interrupted command to clean up. Work that ignores the signal, such as reading files, is abandoned then. */
 const CLEANUP_MS = 2_000;
@@ -23,7 +24,8 @@ export async function interruptible<T>(
   const abort = () => stop.abort();
   process.once('SIGINT', abort);
   process.once('SIGTERM', abort);
-  engine.cancelOn(stop.signal);
+  const timedOut = new AbortController();
+  engine.cancelOn(AbortSignal.any([stop.signal, timedOut.signal]));
   const abandon = async () => {
     await aborted(stop.signal);
     await sleep(systemClock, CLEANUP_MS);
@@ -32,6 +34,8 @@ export async function interruptible<T>(
   try {
     return await Promise.race([run(stop.signal), abandon()]);
   } catch (cause) {
+    // An open request to a silent daemon would keep the process from exiting.
+    if (cause instanceof DeadlineError) timedOut.abort(cause);
     if (!stop.signal.aborted) throw cause;
     throw new InterruptedError(`interrupted: ${outcome()}`, { cause });
   } finally {

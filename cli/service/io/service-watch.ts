@@ -2,7 +2,12 @@ import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts'
 import { stateOfJson } from '../../../shared/project/wait/json-state.ts';
 import { monitor, type Observations } from '../../../shared/project/wait/monitor.ts';
 import { isOpen, type ServiceStates } from '../../../shared/project/wait/service-state.ts';
-import { beginWait, checkWait, type WaitRules } from '../../../shared/project/wait/wait.ts';
+import {
+  beginWait,
+  checkWait,
+  type WaitFailure,
+  type WaitRules,
+} from '../../../shared/project/wait/wait.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { ProgressDisplay } from './progress-display.ts';
@@ -19,7 +24,7 @@ export type WatchOptions = WaitRules &
  * Polls the services until `isOver` returns true, shows their progress on a terminal, and returns their last states.
  * Throws if a service fails or if `withinMs` elapses.
  */
-export function watchServices(
+export async function watchServices(
   engine: Engine,
   names: readonly string[],
   options: WatchOptions,
@@ -29,7 +34,9 @@ export function watchServices(
   const subject = names.length === 1 ? `service ${names[0]}` : 'the services';
   let times = beginWait(performance.now());
   let observed: Observations = new Map();
-  return follow({ subject, check: 'shoal service ls', signal: options.signal }, async (show) => {
+  const deadlineMs = () => times.sinceMs + options.withinMs;
+  const operation = { subject, check: 'shoal service ls', signal: options.signal, deadlineMs };
+  const outcome = await follow<ServiceStates | WaitFailure>(operation, async (show) => {
     const found = await statesOf(engine, names, options.ignoresUpdates === true);
     const now = { monotonicMs: performance.now(), wallMs: Date.now() };
     const { states, observations } = monitor(found, observed, now);
@@ -39,13 +46,13 @@ export function watchServices(
     const all = [...states.values()];
     const lines = all.map((state) => ({ ...state, isAwaited: isOpen(state) }));
     show(display.update(all.filter(isOpen), lines));
-    if (result.kind === 'failed') {
-      const output = result.task ? await lastOutput(engine, result.task) : [];
-      throw new Error([result.message, ...output].join('\n'));
-    }
+    if (result.kind === 'failed') return result;
     times = result.times;
     return undefined;
   });
+  if (!('kind' in outcome)) return outcome;
+  const output = outcome.task ? await lastOutput(engine, outcome.task) : [];
+  throw new Error([outcome.message, ...output].join('\n'));
 }
 
 async function statesOf(

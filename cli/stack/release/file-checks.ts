@@ -16,6 +16,7 @@ import type { ServiceView } from '../../../shared/project/plan/service-view.ts';
 import { TaskSearches } from '../../../shared/project/preview/task-searches.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../../engine/io/engine.ts';
+import { OutageError } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';
 import { lastOutput } from '../../service/io/service-logs.ts';
 import type { FollowOptions } from './follow.ts';
@@ -78,7 +79,9 @@ export async function startFileChecks(
   };
   return async (release) => {
     const [result] = await Promise.allSettled([release]);
-    await report(result.status === 'fulfilled');
+    // Without the managers, the checks would only start another wait.
+    const isUnreachable = result.status === 'rejected' && result.reason instanceof OutageError;
+    if (!isUnreachable) await report(result.status === 'fulfilled');
     return release;
   };
 }

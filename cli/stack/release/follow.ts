@@ -33,6 +33,8 @@ export type FollowOptions = Readonly<{
   /** If true, the client stops following once the services are changed, without waiting until they are ready. */
   detach: boolean;
   reporting: Reporting;
+  /** The value of `--timeout`. The leader applies it to each wait, and the client to a wait during which it loses the managers. */
+  timeoutMs?: number | undefined;
 }>;
 
 /**
@@ -52,8 +54,10 @@ export async function followRelease(
     if (release.State === 'deployed' || release.State === 'deploying') return release;
     const problem = await problemOf(engine, release);
     const mayBeUndone = release.State === 'failed' && release.Atomic;
+    const endedAtMs = performance.now();
+    const lookup = operationOf(first, options, () => endedAtMs);
     const next = mayBeUndone
-      ? await repeat(() => read(engine, Stack, number + 1), operationOf(first, options.signal))
+      ? await repeat(() => read(engine, Stack, number + 1), lookup)
       : undefined;
     if (release.State !== 'failed') throw new Error(problem);
     printError(problem);
@@ -79,15 +83,18 @@ export async function followRelease(
 async function untilEnded(
   engine: Engine,
   first: ReleaseJson,
-  { signal, detach, reporting }: FollowOptions,
+  options: FollowOptions,
   skipped: number,
 ): Promise<ReleaseJson> {
+  const { detach, reporting } = options;
   const notices = new NoticeFilter(reporting);
   if (first.Kind !== 'deploy') printLine(rollbackHeading(first));
   let [printed, warned] = [skipped, 0];
   const converted = new Set<string>();
   let unread: ReleaseJson | undefined = first;
   let latest = first;
+  // Each change of a service starts another wait.
+  let changedAtMs = performance.now();
   // On a terminal, a line for each service replaces the line for each change.
   const isLive = !detach && isTerminal() && process.stderr.isTTY && statusArea().maxLines > 1;
   const poll: Poll<ReleaseJson> = async (show) => {
@@ -106,6 +113,7 @@ async function untilEnded(
     for (const { Name, Action, Applied } of applied.sort((a, b) => a.Applied - b.Applied)) {
       if (Action !== 'keep' && !isLive) printLine(`${STEP_LABELS[Action][1]} ${Name}`);
       printed = Applied;
+      changedAtMs = performance.now();
     }
     for (const warning of release.Warnings.slice(warned)) warn(warning);
     warned = release.Warnings.length;
@@ -117,7 +125,8 @@ async function untilEnded(
     return undefined;
   };
   try {
-    return await follow({ ...operationOf(first, signal), intervalMs: POLL_MS }, poll);
+    const operation = operationOf(first, options, () => changedAtMs);
+    return await follow({ ...operation, intervalMs: POLL_MS }, poll);
   } finally {
     if (latest.State === 'failed' || latest.State === 'paused')
       for (const line of notices.withheld) printNote(`${line}\n`);
@@ -141,8 +150,19 @@ function unrestoredFiles({ Verdict }: ReleaseJson): string[] {
     .map(({ text }) => text);
 }
 
-function operationOf({ Stack, Number: number }: ReleaseJson, signal: AbortSignal): Operation {
-  return { subject: `release ${number}`, check: `shoal stack history ${Stack}`, signal };
+/** `sinceMs` returns the monotonic time at which the current wait began. */
+function operationOf(
+  { Stack, Number: number }: ReleaseJson,
+  { signal, timeoutMs }: FollowOptions,
+  sinceMs: () => number,
+): Operation {
+  const deadlineMs = timeoutMs ? () => sinceMs() + timeoutMs : undefined;
+  return {
+    subject: `release ${number}`,
+    check: `shoal stack history ${Stack}`,
+    signal,
+    deadlineMs,
+  };
 }
 
 function rollbackHeading({ Number: number, RollbackTo }: ReleaseJson): string {

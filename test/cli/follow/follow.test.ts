@@ -52,7 +52,7 @@ test('follow() gives up with the cause, and with the command that shows the oper
     {
       instanceOf: OutageError,
       message:
-        /^gave up waiting for the backup after 12\d s .*: no leader\nThe operation may still be running\. To check, run "shoal backup status"$/,
+        /^gave up waiting for the backup after 12\d s .*: no leader\nThe result is unknown, and the operation may still be running\. To check, run "shoal backup status"$/,
     },
   );
 });
@@ -62,7 +62,10 @@ test('follow() does not use its whole time on a daemon that is no longer a manag
   const demoted = new NotManagerError(503, 'This node is not a swarm manager');
   await t.throwsAsync(
     follow(operation, () => Promise.reject(demoted)),
-    { message: /after 2\d s .*not a swarm manager\nThe operation may still be running/ },
+    {
+      message:
+        /after 2\d s .*not a swarm manager\nThe result is unknown, and the operation may still be running/,
+    },
   );
 });
 
