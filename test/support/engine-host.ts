@@ -246,6 +246,8 @@ export class EngineHost {
     Promise.resolve({ services: [] });
   /** The proxies' measurements. Tests can replace it with one that has samples. */
   traffic = new TrafficMonitor({ store: this.store, clock: systemClock, ...NO_PROBES });
+  /** Whether running tasks become healthy. Without a healthy task, a release waits 30 s for a published port to respond. */
+  reportsHealth = false;
   /** Stub for the manager's metrics. */
   managerMetrics: () => readonly Metric[] = () => [];
   /** The packages that `GET /images/{name}/sbom` reports for every image. */
@@ -931,7 +933,8 @@ export class EngineHost {
         const container = { containerId: containerIdOf(task), pid: 1, exitCode: 0 };
         const status = { ...task.status, container, atMs: Date.now(), state, message: 'played' };
         const err = state === TaskState.FAILED ? 'task: non-zero exit (1)' : status.err;
-        reports.push(taskStatusAction(task.id, { ...status, err }));
+        const health = this.reportsHealth && { healthy: state === TaskState.RUNNING };
+        reports.push(taskStatusAction(task.id, { ...status, err, ...health }));
       }
       if (reports.length > 0) await this.writer.write(reports).catch(() => undefined);
     }

@@ -11,6 +11,7 @@ import { type Docker, EngineHost } from '../../../support/engine-host.ts';
 let host: EngineHost;
 test.before(async () => {
   host = await EngineHost.start();
+  host.reportsHealth = true;
 });
 test.after.always(() => host?.close());
 
