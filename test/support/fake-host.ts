@@ -37,6 +37,10 @@ export class FakeRuntime implements Runtime {
   /** Signals that terminate a container. */
   deadly = [9, 15];
 
+  prefetch(): void {
+    // The fake reads nothing from an image.
+  }
+
   add(config: ContainerConfig, state: Partial<Container['state']> = {}): void {
     this.containers.set(config.id, {
       config,

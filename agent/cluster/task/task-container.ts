@@ -211,7 +211,7 @@ export class TaskContainer {
           const neighbours = deps.neighboursOf?.(this.#task().id);
           const pulled = await deps.images.ensure(spec.image, auth, within, neighbours);
           await deps.gate.admit({ image: pulled, name: spec.image, auth, neighbours }, within);
-          deps.runtime.prefetch?.(pulled);
+          deps.runtime.prefetch(pulled);
           return pulled;
         }),
         steps.during('attaching networks', (note) =>

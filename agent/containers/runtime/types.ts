@@ -501,7 +501,7 @@ export type ContainerStats = Readonly<{
  */
 export interface Runtime {
   /** Begins to read what `create` needs of an image, so that this overlaps with the caller's other preparations. */
-  prefetch?(image: Image): void;
+  prefetch(image: Image): void;
   /**
    * Creates the container's record, snapshot and mounts without starting it. `files` is in the order of `config.files`.
    */

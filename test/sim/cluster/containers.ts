@@ -14,7 +14,7 @@ export interface Witness {
   exited(task: Task, exitCode: number): void;
 }
 
-type Used = 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait';
+type Used = 'prefetch' | 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait';
 type Life = {
   container: Container;
   isSignalled?: true;
@@ -46,6 +46,7 @@ export class Containers {
     const runtime: Pick<Runtime, Used> = {
       list: async () => [...this.#lives.values()].map(({ container }) => container),
       get: async (id) => this.#lives.get(id)?.container,
+      prefetch: () => undefined,
       create: async (config) => {
         const task = this.#witness.task(config.labels[TASK_ID_LABEL] ?? '');
         const container = { config, state: stateOf('created') };

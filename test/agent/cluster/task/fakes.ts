@@ -57,6 +57,7 @@ export class FakeRuntime
 {
   readonly lives = new Map<string, Life>();
   readonly log: string[] = [];
+  readonly prefetched: Image[] = [];
   /** Signals that terminate the main process. */
   diesOf = new Set([15, 9]);
   failCreate: Error | undefined;
@@ -64,8 +65,8 @@ export class FakeRuntime
   /** Exit codes of successive exec processes. Once the list is empty, they exit with 0. */
   execs: number[] = [];
 
-  prefetch(): void {
-    // The fake reads nothing from an image.
+  prefetch(image: Image): void {
+    this.prefetched.push(image);
   }
 
   put(container: Container): void {

@@ -2,6 +2,8 @@ import test from 'ava';
 import { type RunnerDeps, TaskRunner } from '../../../../agent/cluster/task/runner.ts';
 import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
+import { eventedRuntime } from '../../../../agent/containers/events/evented-runtime.ts';
+import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
 import type { Container, Runtime } from '../../../../agent/containers/runtime/types.ts';
 import type { Images } from '../../../../agent/image/types.ts';
 import type { DataPlane } from '../../../../agent/network/model/types.ts';
@@ -108,6 +110,24 @@ test('a task goes through its states to RUNNING, in order', async (t) => {
     hostname: 'container1',
   });
   t.true(reports.at(-1)?.healthy);
+});
+
+test("the runtime reads a task's image while the networks are being attached", async (t) => {
+  const { deps, runtime, images, dataPlane, clock, states } = setUp();
+  const attached = Promise.withResolvers<void>();
+  const { attach } = dataPlane;
+  dataPlane.attach = async (...args) => {
+    await attached.promise;
+    return attach.apply(dataPlane, args);
+  };
+  const evented = eventedRuntime(deps.runtime, new LocalEventBus(clock));
+  new TaskRunner({ ...deps, runtime: evented }, wanted(), undefined);
+  await settle();
+  t.deepEqual(runtime.prefetched, [images.image]);
+  t.deepEqual(runtime.log, []);
+  attached.resolve();
+  await settle();
+  t.is(states().at(-1), 'running');
 });
 
 test("steps that delay a task's start are reported with the reason", async (t) => {
