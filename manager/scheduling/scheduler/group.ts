@@ -1,3 +1,4 @@
+import { digestOfName } from '../../../shared/docker/reference.ts';
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
@@ -136,6 +137,7 @@ export function separateGroupOf(
   const [first] = tasks;
   const members = service === undefined ? [] : otherMembersOf(store, service);
   const ignoresPressureOn = failoverNodes(store, service, first);
+  const outgoing = service && isUpdating(service) ? outgoingTasks(store, service) : undefined;
   return {
     key: groupKey(first),
     serviceId: first.serviceId,
@@ -168,7 +170,8 @@ export function separateGroupOf(
     idleCopies: service && idleCopiesFor(store, service, tasks),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
-    outgoing: service && outgoingTasks(store, service),
+    outgoing: outgoing && countByNode(outgoing),
+    imageNodeIds: outgoing && imageNodes(store, outgoing, first),
     ...(clusterMounts(first.spec).length > 0 && {
       storage: store,
       isMoving: store.get('service', first.serviceId)?.moves !== undefined,
@@ -199,17 +202,35 @@ function relievedNodes(store: ReadView, tasks: readonly [Task, ...Task[]]): stri
     .map(({ nodeId }) => nodeId);
 }
 
-/** Counts by node the tasks that an update keeps until the newer task of their slot runs. */
-function outgoingTasks(store: ReadView, service: Service): Map<string, number> | undefined {
-  if (!isUpdating(service)) return undefined;
+/** Returns the tasks that an update keeps until the newer task of their slot runs. */
+function outgoingTasks(store: ReadView, service: Service): Task[] {
   const wanted = replicaTasks(store, service.id).filter((task) => task.slot > 0 && isActive(task));
   const moved = service.moves?.taskIds ?? [];
-  const outgoing = new Map<string, number>();
-  for (const slot of Map.groupBy(wanted, (task) => task.slot).values()) {
-    for (const { id, nodeId } of slot.sort(newestFirst).slice(1).filter(isOnNode))
-      if (!moved.includes(id)) outgoing.set(nodeId, (outgoing.get(nodeId) ?? 0) + 1);
-  }
-  return outgoing;
+  return [...Map.groupBy(wanted, (task) => task.slot).values()]
+    .flatMap((slot) => slot.sort(newestFirst).slice(1))
+    .filter((task) => isOnNode(task) && !moved.includes(task.id));
+}
+
+function countByNode(tasks: readonly Task[]): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const { nodeId } of tasks) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
+  return counts;
+}
+
+/**
+ * Returns the nodes that have the image of `next`, or undefined if there are none or the update keeps the image. Nodes report
+ * only the images that are in no registry, such as those that a deployment has built.
+ */
+function imageNodes(
+  store: ReadView,
+  outgoing: readonly Task[],
+  next: Task,
+): Set<string> | undefined {
+  const digestOf = ({ spec }: Task) => digestOfName(spec?.container?.image ?? '');
+  const digest = digestOf(next);
+  if (digest === undefined || outgoing.every((task) => digestOf(task) === digest)) return undefined;
+  const nodes = store.byKey('node', 'image', digest);
+  return nodes.length > 0 ? new Set(nodes.map(({ id }) => id)) : undefined;
 }
 
 function isHeld(store: ReadView, { volumeNodeId, serviceId, slot }: Task): boolean {

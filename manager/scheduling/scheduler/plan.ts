@@ -46,6 +46,11 @@ export type Group = Readonly<{
   relievedNodeIds?: readonly string[];
   /** By node, the number of the service's tasks that stop once their replacements run. The spread does not count them. */
   outgoing?: ReadonlyMap<string, number> | undefined;
+  /**
+   * The nodes that already have the image, if the outgoing tasks have another one. These nodes win a tie of the spread, and
+   * their outgoing tasks do not count towards their load.
+   */
+  imageNodeIds?: ReadonlySet<string> | undefined;
   /** Set if the task creates local volumes for a stack. `nodeId` is where the stack already has some. */
   stackData?: Readonly<{ stack: string; nodeId: string | undefined }> | undefined;
   /** The transfers whose data is switching. The tasks that they cover wait. */
@@ -117,7 +122,14 @@ export function candidateOf(
   usage: NodeUsage,
   group: Pick<
     Group,
-    'key' | 'serviceId' | 'memberIds' | 'outgoing' | 'tasks' | 'isElastic' | 'settledTasks'
+    | 'key'
+    | 'serviceId'
+    | 'memberIds'
+    | 'outgoing'
+    | 'imageNodeIds'
+    | 'tasks'
+    | 'isElastic'
+    | 'settledTasks'
   >,
 ): Candidate {
   const failing = cluster.failures(node.id, group.key) >= FAILURES_TO_AVOID;
@@ -128,7 +140,10 @@ export function candidateOf(
     startup,
   } = task === undefined ? {} : needOf(task, usage.sizes, group.settledTasks);
   const need = { bytes, usedBytes, startup, isFirst: group.isElastic === true };
-  return rankOf(node, usage, spreadCount(node.id, usage, group), failing, need);
+  const hasImage = group.imageNodeIds?.has(node.id);
+  const uncountedTasks = hasImage ? (group.outgoing?.get(node.id) ?? 0) : 0;
+  const locality = hasImage === undefined ? undefined : { hasImage, uncountedTasks };
+  return rankOf(node, usage, spreadCount(node.id, usage, group), failing, need, locality);
 }
 
 /** Returns the number of a node's tasks that belong to the service or to its availability group. */

@@ -43,7 +43,7 @@ export function buildTree(
 /**
  * Finds the best nodes of a domain without evaluating the others. A node's rank for a group is never better than its
  * rank in the index. So while a node keeps its rank from the index, none of the nodes below it in the index's heap can
- * be the best, and those nodes are not visited.
+ * be the best, and those nodes are not visited. A `locality` can improve a rank, so such a group visits all nodes.
  */
 class Leaf implements Branch {
   tasks: number;
@@ -95,7 +95,8 @@ class Leaf implements Branch {
       candidate?.tasksOfService === 0 &&
       !candidate.failing &&
       !candidate.lacksRoom &&
-      !candidate.lacksCpu
+      !candidate.lacksCpu &&
+      candidate.locality === undefined
     ) {
       this.#frontier.set(candidate, position);
     } else {

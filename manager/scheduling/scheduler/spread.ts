@@ -22,6 +22,7 @@ export type Candidate = {
   lacksRoom: boolean;
   /** True if the autoscaler has added the task, and the node's CPUs are saturated. */
   readonly lacksCpu: boolean;
+  readonly locality: Locality | undefined;
   tasksOfService: number;
   /** The expected use of the node's memory, in tenths. */
   fullness: number;
@@ -33,12 +34,16 @@ export type Candidate = {
 /** The expected size of a group's task. If `isFirst` is set, room and idle CPU matter more than the spread of the service. */
 export type Need = TaskNeed & Readonly<{ isFirst: boolean }>;
 
+/** Describes a node for a group with `imageNodeIds`. The ranking does not count `uncountedTasks` among the node's tasks. */
+export type Locality = Readonly<{ hasImage: boolean; uncountedTasks: number }>;
+
 export function rankOf(
   node: Node,
   usage: NodeUsage,
   tasksOfService: number,
   failing: boolean,
   need?: Need,
+  locality?: Locality,
 ): Candidate {
   return {
     node,
@@ -46,9 +51,10 @@ export function rankOf(
     need,
     lacksRoom: need !== undefined && !hasRoom({ node, usage }, need),
     lacksCpu: need?.isFirst === true && node.description?.isCpuSaturated === true,
+    locality,
     tasksOfService,
     fullness: fullnessStepOf({ node, usage }),
-    tasks: usage.tasks,
+    tasks: usage.tasks - (locality?.uncountedTasks ?? 0),
     freeMemoryBytes: memoryBytesOf(node.description) - usage.reservedMemoryBytes,
     freeNanoCpus: nanoCpusOf(node.description) - usage.reservedNanoCpus,
   };
@@ -56,7 +62,8 @@ export function rankOf(
 
 /** Updates a candidate after the usage of its node has changed. Returns whether its rank has changed. */
 export function rerank(candidate: Candidate, usage: NodeUsage, tasksOfService: number): boolean {
-  const rank = rankOf(candidate.node, usage, tasksOfService, candidate.failing, candidate.need);
+  const { node, failing, need, locality } = candidate;
+  const rank = rankOf(node, usage, tasksOfService, failing, need, locality);
   const isChanged =
     rank.lacksRoom !== candidate.lacksRoom ||
     rank.tasksOfService !== candidate.tasksOfService ||
@@ -91,6 +98,7 @@ const PREFERENCES = [
   'has room for the expected memory use',
   LESS_FULL,
   'has idle CPU',
+  'already has the image',
 ] as const;
 
 /**
@@ -99,7 +107,10 @@ const PREFERENCES = [
  */
 type Compare = (a: Candidate, b: Candidate) => number;
 
-/** Prefers the node with fewer tasks of this service, then one with room, then the least full, then fewer tasks in total. */
+/**
+ * Prefers the node with fewer tasks of this service, then one with room, then the least full, then fewer tasks in total,
+ * then one that has the image.
+ */
 function spread(a: Candidate, b: Candidate): number {
   if (a.failing !== b.failing) return b.failing ? -1 : 1;
   const byRoom = a.lacksRoom === b.lacksRoom ? 0 : b.lacksRoom ? -11 : 11;
@@ -109,6 +120,7 @@ function spread(a: Candidate, b: Candidate): number {
   if (byRoom !== 0) return byRoom;
   if (a.fullness !== b.fullness) return a.fullness < b.fullness ? -12 : 12;
   if (a.tasks !== b.tasks) return a.tasks < b.tasks ? -3 : 3;
+  if (a.locality?.hasImage !== b.locality?.hasImage) return a.locality?.hasImage ? -14 : 14;
   if (a.freeMemoryBytes !== b.freeMemoryBytes) {
     return a.freeMemoryBytes > b.freeMemoryBytes ? -4 : 4;
   }

@@ -288,7 +288,9 @@ test('a planner that follows a changing cluster decides like the reference algor
           const [isElastic = false, needsRoom = false] = [0.3, 0.1].map((chance) =>
             cluster.maybe(chance, true),
           );
-          return { ...group, relievedNodeIds, isElastic, needsRoom };
+          const holders = [...store.all('node')].filter(() => cluster.maybe(0.3, true));
+          const imageNodeIds = cluster.maybe(0.3, new Set(holders.map(({ id }) => id)));
+          return { ...group, relievedNodeIds, isElastic, needsRoom, imageNodeIds };
         });
         const fresh = loaded(store);
         checkAccount(store, mirror);

@@ -211,3 +211,61 @@ test('a task waits while its node would ignore the image policy, until the polic
   t.is(task(waiting.id).nodeId, 'n0');
   await stop();
 });
+
+const [OLD_DIGEST, NEW_DIGEST] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [
+  string,
+  string,
+];
+
+/** Returns the node for the replacement of a task on `oldNode`. Only n2 has the new image, and `others` has the nodes of other tasks. */
+async function replacementNode(
+  oldNode: string,
+  others: readonly string[],
+  oldDigest = OLD_DIGEST,
+): Promise<string> {
+  const specOf = (digest: string) => taskSpecFixture({ container: { image: `web:1@${digest}` } });
+  const service = serviceFixture({
+    spec: { task: specOf(NEW_DIGEST) },
+    updateStatus: { state: 'updating' },
+  });
+  const status = { state: TaskState.RUNNING };
+  const old = taskOf(service, {
+    slot: 1,
+    sequence: 1,
+    nodeId: oldNode,
+    status,
+    spec: specOf(oldDigest),
+  });
+  const next = pending(service, { slot: 1, sequence: 2 });
+  const other = serviceFixture();
+  const images = { unpublished: [NEW_DIGEST] };
+  const builder = nodeFixture({ id: 'n2', description: { ...nodeFixture().description, images } });
+  const { rest, task, stop } = await scheduling({
+    node: [...nodes(2), builder],
+    service: [service, other],
+    task: [
+      old,
+      next,
+      ...others.map((nodeId, at) => taskOf(other, { slot: at + 1, nodeId, status })),
+    ],
+  });
+  await rest();
+  await stop();
+  return task(next.id).nodeId;
+}
+
+test('an update prefers a node with the new image, unless another node has fewer tasks', async (t) => {
+  t.is(await replacementNode('n0', []), 'n2');
+  t.is(await replacementNode('n0', ['n1', 'n2']), 'n2');
+  t.is(await replacementNode('n0', ['n2']), 'n1');
+});
+
+test('the task that an update replaces does not count on a node with the new image', async (t) => {
+  t.is(await replacementNode('n2', []), 'n2');
+  t.is(await replacementNode('n2', ['n2', 'n0']), 'n1');
+});
+
+test('an update that keeps the image prefers no node for it', async (t) => {
+  t.is(await replacementNode('n2', [], NEW_DIGEST), 'n0');
+  t.is(await replacementNode('n0', [], NEW_DIGEST), 'n1');
+});
