@@ -66,8 +66,7 @@ export class Baseline {
     const excess = this.#excess + arrived - SURGE.factor * expected;
     this.#excess = Math.max(0, Math.min(2 * threshold, excess));
     this.isSurge = this.#excess > threshold && isUnproven;
-    this.#served +=
-      Math.min(1, seconds / MEMORY_S.rates) * (outcomes.pages / seconds - this.#served);
+    this.#served += (outcomes.pages - seconds * this.#served) / Math.max(seconds, MEMORY_S.rates);
     const missing = Math.max(this.pages, this.#served) * seconds;
     this.missingPages = outcomes.pages > 0 ? 0 : this.missingPages + missing;
     const isUsual = !isLimited && (this.#excess < threshold / 2 || !isUnproven);

@@ -1,5 +1,5 @@
 import { type Baseline, BUDGET_FACTOR } from './baseline.ts';
-import { Outcomes } from './outcomes.ts';
+import { MIN_BUDGET_S, Outcomes } from './outcomes.ts';
 import { Relief } from './relief.ts';
 import { LATELY_S, type Tick, type Traffic } from './traffic.ts';
 import type { Trial } from './trial.ts';
@@ -18,9 +18,9 @@ const FEW = 3;
 /** A trial ends after this time without a queue. The pause after a useless one begins with this time, and doubles. */
 const TRIAL_S = 20;
 
-/** Reports whether a surge of arrivals piles up in the tasks. */
+/** Reports whether a surge of arrivals piles up in the tasks. Requests that quick pages overtake wait for something else. */
 export function isPilingUp({ arrived, used }: Tick, traffic: Traffic, usual: Baseline): boolean {
-  if (!usual.isSurge || arrived === 0) return false;
+  if (!usual.isSurge || arrived === 0 || traffic.lately.excused > FEW) return false;
   // By Little's law, tasks that keep up have this many pages in progress.
   const explained = (usual.pages * usual.latency * traffic.arrived) / (usual.rate || 1);
   const { latency, pages } = traffic.now;
@@ -81,10 +81,9 @@ export class Episode {
     // The abandoned requests wait for something else than the tasks' capacity, and only block the others. Many tasks on a saturated host serve some slow pages too.
     const { weight, latency, patience, givenUp, excused } = this.#sinceFailing;
     const isQuick = weight > 1 && latency < (patience || Infinity) / (tick.tasks > FEW ? 4 : 2);
-    // A few responses also occur in a collapse, but those are not far quicker, and do not overtake the abandoned requests.
-    const share = latency < patience / 6 ? 1 / 20 : 1;
-    const areOthersServed = isQuick && (weight > share * givenUp || excused >= givenUp / 5);
-    const isFutile = isHolding && this.#failing > FUTILE_S && areOthersServed;
+    // A few responses also occur in a collapse, but those are not as quick, and do not overtake the abandoned requests.
+    const areOthersServed = latency < MIN_BUDGET_S || weight > givenUp || excused >= givenUp / 5;
+    const isFutile = isHolding && this.#failing > FUTILE_S && isQuick && areOthersServed;
     return isFutile ? { isFutile, pause: RELEASE_S } : undefined;
   }
 

@@ -10,7 +10,7 @@ import { LONG_POLL_MS, type QueuePolicy, type QueueReading } from './types.ts';
 const FIRST_SLOTS = 2;
 /** After a slow page, a task with few requests begins like a new one, because its few pages would lower its limit too late. More requests can be streams. */
 const BACKLOG = { slowPages: 0.3, maxSlots: 9 } as const;
-/** A long poll takes at least this many times as long as the latest pages, and as the budget. */
+/** A long poll takes at least this many times as long as the latest pages, as the wait for the next one, and as the budget. */
 const POLL_FACTOR = 2;
 
 const holdsForMost = (tasks: readonly TaskLimit[], fact: 'isLowest' | 'isSaturated') =>
@@ -72,9 +72,9 @@ export class RequestQueue {
   #count(reading: QueueReading) {
     const { arrived, left, waiting, weight, tasks } = reading;
     const seconds = Math.max(1, reading.elapsedMs) / 1000;
-    const { latency, lately } = this.#traffic;
+    const { latency, stalled, lately } = this.#traffic;
     const { latency: usual, budget } = this.#usual;
-    const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * Math.max(latency, budget));
+    const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * Math.max(latency, stalled, budget));
     const scale = { usual, budget, poll, ignoresFiles: lately.slow + lately.givenUp > 1 };
     const sums = { sent: 0, used: 0, active: 0, outcomes: new Outcomes() };
     const tick = { seconds, arrived, left, waiting, tasks: tasks.size, ...sums };

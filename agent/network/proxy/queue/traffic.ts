@@ -27,10 +27,13 @@ export class Traffic {
   arrivedLately = 0;
   /** The latency in `lately`, as of the last time that it had a page. */
   latency = 0;
+  /** The time for which requests have waited while no page has ended. */
+  stalled = 0;
   readonly now = new Outcomes();
   readonly lately = new Outcomes();
 
-  add({ seconds, arrived, sent, left, outcomes }: Tick): void {
+  add({ seconds, arrived, sent, left, waiting, outcomes }: Tick): void {
+    this.stalled = waiting === 0 || outcomes.pages + outcomes.givenUp ? 0 : this.stalled + seconds;
     const kept = Math.max(0, 1 - seconds);
     this.arrived = kept * this.arrived + arrived;
     this.sent = kept * this.sent + sent;

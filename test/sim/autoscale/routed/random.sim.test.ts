@@ -63,6 +63,8 @@ const REGRESSIONS = [
   [354669, 'a window without requests does not show that a step has helped'],
   [360889, 'a footprint at the edge of the tolerance does not keep adding tasks'],
   [349527, 'a chance pause of rare misses does not confirm a step'],
+  [366865, 'rare quick pages end the limit beside a client that abandons its requests'],
+  [366852, 'pages that have become very slow do not count as long polls'],
 ] as const;
 
 for (const [seed, title] of sample(REGRESSIONS, 3)) {

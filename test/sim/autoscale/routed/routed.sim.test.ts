@@ -57,8 +57,8 @@ test('an explicit rate policy also limits a calculated step', (t) => {
 test('a service in which every request times out is scaled up until it recovers', (t) => {
   const result = run(t, 'step, short timeout');
   between(t, summarize(result, 100).slowShare, 0, 0.01);
-  between(t, summarize(result, 350).max, 9, 13);
-  const { min, max, throughput, slowShare } = summarize(result, 600);
+  between(t, summarize(result, 400).max, 9, 13);
+  const { min, max, throughput, slowShare } = summarize(result, 800);
   between(t, min, 9, 20);
   between(t, max, 9, 20);
   between(t, throughput, 390, 410);

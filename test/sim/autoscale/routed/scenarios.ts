@@ -91,8 +91,9 @@ export const SCENARIOS = {
   'step, sampled latency': { ...step, at: (second) => ({ ...step.at(second), sampling: 32 }) },
   'step, short timeout': {
     ...step,
-    seconds: 700,
-    at: (second) => ({ ...step.at(second), timeoutMs: 500 }),
+    // The count falls a fifth at a time until the capacity is found, which can take ten minutes.
+    seconds: 900,
+    at: (second) => ({ ...step.at(Math.min(second, 100)), timeoutMs: 500 }),
   },
   'a dependency hangs': {
     settings: LATENCY,
