@@ -6,9 +6,6 @@ import type { Layout } from './layout.ts';
 import { limitOptions, NO_LIMIT } from './queue-rules.ts';
 import { backendOf, type Change, MAPS, Tables } from './tables.ts';
 
-/** Maximum number of servers that a new server is moved ahead of. Each of them takes two commands. */
-const MAX_REQUEUED = 16;
-
 /** Connects to HAProxy's sockets. */
 export interface Sockets {
   /** Runs commands on one connection and returns the output of each. */
@@ -111,7 +108,6 @@ export async function applyChanges(
   }
   await expectSuccess(run, [
     ...added.flatMap(({ key, to = '' }) => enableCommands(worker, key, to, limitOf(key))),
-    ...requeueCommands(worker, servers, limitOf),
     ...writes,
     ...deletions.flat(),
   ]);
@@ -145,33 +141,6 @@ function enableCommands(
     `set weight ${key} 1`,
     setLimit,
   ];
-}
-
-/**
- * Returns the commands that make a new server receive the next request of its backend. Among equally loaded servers,
- * `leastconn` chooses the one that has been unchanged for the longest time, so the others get a change of their weight.
- * A backend with a limit is skipped, because it can have waiting requests.
- */
-function requeueCommands(
-  { tables }: WorkerState,
-  servers: readonly Change[],
-  limitOf: (key: string) => number | undefined,
-): string[] {
-  const backends = new Set(
-    servers
-      .filter(({ key, from }) => from === undefined && (limitOf(key) ?? NO_LIMIT) === NO_LIMIT)
-      .map(({ key }) => backendOf(key)),
-  );
-  if (backends.size === 0) return [];
-  const existing = tables
-    .of('servers')
-    .keys()
-    .filter((key) => backends.has(backendOf(key)));
-  // If shoald exits between the two commands, `readWorker` reports the server as disabled, and it is enabled again.
-  return [...Map.groupBy(existing, backendOf).values()]
-    .filter((keys) => keys.length <= MAX_REQUEUED)
-    .flat()
-    .flatMap((key) => [`set weight ${key} 0`, `set weight ${key} 1`]);
 }
 
 /** Returns the backends that have a queue and lose their last server. */

@@ -5,7 +5,6 @@ import { Agent } from 'node:http';
 import { type ClientHttp2Session, connect, createServer } from 'node:http2';
 import { text } from 'node:stream/consumers';
 import test from 'ava';
-import { haproxyBinary } from '../../../../support/haproxy.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { until } from '../../../../support/until.ts';
 import { echoes, echoOf, fixture, issue, openWebSocket, SECRET_HASH } from './fixture.ts';
@@ -142,31 +141,6 @@ test.serial('an update to another port and protocol loses no request', async (t)
   t.deepEqual(await load.stop(), []);
   t.is((await real.send('a.test')).body, 'new');
 });
-
-for (const queue of ['false', 'true']) {
-  test.serial(
-    `a new task gets the next request of an idle route with queue=${queue}`,
-    async (t) => {
-      const { real, port } = await fixture(t, haproxyBinary('2.6'));
-      const routes = [routeOf('a.test', port, { queue })];
-      const nextTask = async () => {
-        await real.settle();
-        return echoOf(await real.send('a.test')).task;
-      };
-      await real.proxy.apply(updateOf({ site: serviceOf(routes, [1, 2]) }, { complete: true }));
-      for (const tasks of [
-        [1, 2, 3],
-        [1, 2, 3, 4],
-      ]) {
-        await real.proxy.apply(updateOf({ site: serviceOf(routes, tasks) }));
-        const served: number[] = [];
-        for (const _ of tasks) served.push(await nextTask());
-        t.is(served[0], tasks.at(-1));
-        t.deepEqual(served.toSorted(), tasks);
-      }
-    },
-  );
-}
 
 test.serial('a failed save of the configuration is retried without another change', async (t) => {
   const { real, port } = await fixture(t);
