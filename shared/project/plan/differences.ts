@@ -12,7 +12,7 @@ import { routeAddresses, routeSecrets, routesOf } from '../../model/http/routes.
 import { isShipmentName, withoutVersion } from '../../model/secret/versions.ts';
 import type { Difference } from './findings.ts';
 import { placeOf } from './places.ts';
-import { type FileView, type ServiceView, variablesOf } from './service-view.ts';
+import type { FileView, ServiceView } from './service-view.ts';
 import { imageText, portText, storageText } from './terms.ts';
 
 /** A part of a service that can change on its own. `group` is the key in `ServiceView.settings` that includes it. */
@@ -102,6 +102,8 @@ export function partsOf(service: ServiceView): Parts {
   const items = (group: string, setting: string, all: Iterable<readonly [string, unknown]>) =>
     [...all].map(([item, value]): Part => ({ group, setting, item, value }));
   const present = (names: readonly string[]) => names.map((name) => [name, true] as const);
+  // An entry without "=" unsets its variable, which differs from an empty value.
+  const variables = service.env.map((entry) => [entry.replace(/=.*/s, ''), entry] as const);
   const isRouteLabel = ([label]: readonly [string, string]) => label.startsWith(HTTP_PREFIX);
   const routeOptions = Object.entries(labels).filter(
     (entry) => isRouteLabel(entry) && !/\.(host|path)$/.test(entry[0]),
@@ -127,7 +129,7 @@ export function partsOf(service: ServiceView): Parts {
       const shown = storageText(storage) + (mount.isReadOnly ? ' (read-only)' : '');
       return { group: 'volumes', setting: 'mount', item: mount.target, value: mount, shown };
     }),
-    ...items('environment', 'variable', variablesOf(service)),
+    ...items('environment', 'variable', variables),
     ...items('secrets', 'shipped files at', byName(service.secrets.filter(isShipped), 'target')),
     ...items('secrets', 'secret', byName(service.secrets.filter((one) => !isShipped(one)))),
     ...items(

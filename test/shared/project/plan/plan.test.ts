@@ -868,3 +868,9 @@ test('renamed services that already share a volume are no second writers', (t) =
   t.not(secondWriters({ store, site, worker: site }), 0);
   t.not(secondWriters({ store, site: { ...site, ...replicas(2) } }), 0);
 });
+
+test('the plan names a variable that was unset and becomes empty', (t) => {
+  const [unset, empty] = [null, ''].map((MODE) => ({ web: { environment: { MODE } } }));
+  t.regex(textOf(unset, empty), /Update shop_web: variable MODE$/m);
+  t.regex(textOf(empty, unset), /Update shop_web: variable MODE$/m);
+});
