@@ -3,7 +3,7 @@
 /** Matches the first line that reports a change. */
 const PROGRESS = /^(Creating|Updating|Removing|Expanding|Rolling back|Deployed) | scaled to \d+$/;
 export const ALLOW = '--allow-destructive';
-const OVERWRITE = '--overwrite-file=.';
+export const OVERWRITE = '--overwrite-file=.';
 const ALERT = /^(Destructive|Warning): /;
 
 /** The lines that a command printed before its first change. */
@@ -104,4 +104,11 @@ export function carriedBinds(output: string): readonly string[] {
   return output
     .split('\n')
     .flatMap((line) => /^Copy the data .* to volume \S*?(dir\d+)/.exec(line)?.[1] ?? []);
+}
+
+/** Reports whether a file was not applied in a bind to which the command has copied other data. */
+export function hasCopiedConflict(output: string): boolean {
+  return carriedBinds(output).some((bind) =>
+    new RegExp(`file \\./${bind}/\\S+ was not applied`).test(output),
+  );
 }

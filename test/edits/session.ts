@@ -13,7 +13,15 @@ import { editAtRandom, MAX_REPLICAS } from './edits.ts';
 import type { EditHosts, Result } from './hosts.ts';
 import { Observer, rowsIn, rowsOnDisk } from './observer.ts';
 import { checkRefusal, checkSuccess, type Violation } from './oracle.ts';
-import { ALLOW, carriedBinds, type Remedies, remediesIn, temporaryPaths } from './output.ts';
+import {
+  ALLOW,
+  carriedBinds,
+  hasCopiedConflict,
+  OVERWRITE,
+  type Remedies,
+  remediesIn,
+  temporaryPaths,
+} from './output.ts';
 import { filesOf, HANG_VARIABLE, OVERRIDE_FILE, SEED_FILE } from './project.ts';
 import { checkServed } from './served.ts';
 import type { Snapshot } from './snapshot.ts';
@@ -384,13 +392,22 @@ class Session {
     this.#events.push('followed shoal cp');
   }
 
+  /** Runs a command. If it fails on a conflict that only its copy of a volume has revealed, follows that message too. */
+  async #completed(args: readonly string[], token: string | undefined): Promise<Result> {
+    const first = await this.#shoal(args, token);
+    if (first.code === 0 || args[0] !== 'deploy' || !hasCopiedConflict(first.output)) return first;
+    this.#events.push('conflict in a copy');
+    const second = await this.#shoal([...args, OVERWRITE], token);
+    return { ...second, output: first.output + second.output };
+  }
+
   /** Runs `deploy`, `scale` or `rollback`. Throws if the oracle rejects the result. */
   async #checked(args: readonly string[]): Promise<Result> {
     this.#writeProject();
     const objects = await this.#objects();
     const token = await this.#drawToken();
     if (token && args[0] === 'deploy' && this.#hazards.chance(0.5)) await this.#comparePlans(token);
-    const result = await this.#shoal(args, token);
+    const result = await this.#completed(args, token);
     const before = this.#state;
     this.#state = await this.#observer.settled();
     const violations =
