@@ -58,8 +58,8 @@ function overload(
 ): Scenario {
   const { max = 2 } = more;
   const steady = { load: 0.5 * max, seconds: STEADY_S };
-  // The overload must continue well after the backlog has grown beyond the visitors' patience.
-  const seconds = Math.max(30, Math.ceil(patienceS / (factor - 1)) + 25);
+  // The overload must continue well after the first visitors have left. That wastes one or two seconds of work once.
+  const seconds = patienceS >= 10 ? 60 : 30;
   const during = { load: factor * max, seconds };
   const phases = { before: steady, during, after: steady };
   const tasks = { replicas: max, max };
