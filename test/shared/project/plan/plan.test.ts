@@ -870,7 +870,8 @@ test('renamed services that already share a volume are no second writers', (t) =
 });
 
 test('the plan names a variable that was unset and becomes empty', (t) => {
-  const [unset, empty] = [null, ''].map((MODE) => ({ web: { environment: { MODE } } }));
+  const unset = { web: { environment: { MODE: null } } };
+  const empty = { web: { environment: { MODE: '' } } };
   t.regex(textOf(unset, empty), /Update shop_web: variable MODE$/m);
   t.regex(textOf(empty, unset), /Update shop_web: variable MODE$/m);
 });
