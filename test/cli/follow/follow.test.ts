@@ -10,8 +10,9 @@ import {
 import { EngineError, NotManagerError } from '../../../cli/engine/io/engine.ts';
 import { untilSilent } from '../../../cli/engine/io/liveness.ts';
 import { engineFor } from '../../../cli/follow/io/engine-for.ts';
-import { follow, OutageError } from '../../../cli/follow/io/follow.ts';
+import { DeadlineError, follow, OutageError } from '../../../cli/follow/io/follow.ts';
 import type { Clock } from '../../../shared/clock.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { partialFake } from '../../support/partial-fake.ts';
 
 /** Returns a clock that advances by each delay at once. */
@@ -84,10 +85,33 @@ for (const error of [
   });
 }
 
+const hang = () => new Promise(() => undefined);
+const fail = () => Promise.reject(NO_LEADER);
+
+for (const [name, poll, lostAtMs, endMs] of [
+  ['hang before the timeout', hang, 1_000, 20_000],
+  ['fail before the timeout', fail, 1_000, 20_000],
+  ['hang after the timeout', hang, 30_000, 34_750],
+] as const) {
+  test(`follow() ends after ${endMs} ms if its polls start to ${name}`, async (t) => {
+    const clock = new ManualClock();
+    const operation = { ...operationOn(clock), deadlineMs: () => 20_000 };
+    const result = follow(operation, async () =>
+      clock.monotonicMs() < lostAtMs ? undefined : poll(),
+    );
+    const endedAtMs = t
+      .throwsAsync(result, { instanceOf: DeadlineError })
+      .then(() => clock.monotonicMs());
+    await clock.advance(60_000);
+    t.is(await endedAtMs, endMs);
+    t.is(clock.timers, 0);
+  });
+}
+
 test('follow() ends on its signal while a poll hangs', async (t) => {
   const stop = new AbortController();
   const operation = { ...operationOn(fastClock()), signal: stop.signal };
-  const result = follow(operation, () => new Promise(() => undefined));
+  const result = follow(operation, hang);
   stop.abort(new Error('interrupted'));
   await t.throwsAsync(result, { message: 'interrupted' });
 });

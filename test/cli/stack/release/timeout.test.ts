@@ -8,9 +8,6 @@ import test from 'ava';
 import { CLI } from '../../../support/cli.ts';
 import { type Docker, EngineHost } from '../../../support/engine-host.ts';
 
-/** Covers the timeout and the grace period on a busy machine. Without a timeout, the command waits for two minutes. */
-const MAX_EXIT_MS = 12_000;
-
 let host: EngineHost;
 test.before(async () => {
   host = await EngineHost.start();
@@ -50,19 +47,15 @@ for (const fault of ['exit', 'hang'] as const) {
     await writeFile(join(cwd, 'compose.yaml'), `{services: {db: ${service}}, volumes: {rows: {}}}`);
     const env = { ...process.env, DOCKER_HOST: `unix://${socketPath}`, DOCKER_CONFIG: cwd };
     const args = [CLI, 'stack', 'deploy', '--resolve-image=never', '--timeout=3s', fault];
-    let lostAtMs = Number.NaN;
     const { code, stderr } = await new Promise<Docker>((resolve) => {
       const child = execFile(process.execPath, args, { cwd, env }, (error, stdout, stderr) =>
         resolve({ code: Number(error?.code ?? 0), stdout, stderr }),
       );
       t.teardown(() => void child.kill());
       child.stdout?.on('data', (text) => {
-        if (!String(text).includes('Creating service')) return;
-        lostAtMs = performance.now();
-        relay[fault]();
+        if (String(text).includes('Creating service')) relay[fault]();
       });
     });
-    const waitedMs = performance.now() - lostAtMs;
     t.is(code, 1);
     t.regex(
       stderr,
@@ -70,6 +63,5 @@ for (const fault of ['exit', 'hang'] as const) {
         `timed out waiting for release 1 .*\\nThe result is unknown.* "shoal stack history ${fault}"`,
       ),
     );
-    t.true(waitedMs >= 3_000 && waitedMs < MAX_EXIT_MS, `exited after ${waitedMs} ms`);
   });
 }
