@@ -120,8 +120,11 @@ function changeAt(now: Place, update: Update, facts: Facts): Finding[] {
     const stopped = before.replicas === 0 && { isStopped: true as const };
     return [{ code: 'data-replaced', service, path, from, to: next.storage, isNew, ...stopped }];
   }
-  // The image still declares the path, so each task gets an empty anonymous volume there.
-  if (now.mount.isOfImage && !isInside && after.image === before.image) {
+  // If the image declares the path, each task gets an empty anonymous volume there.
+  const isDeclared =
+    (now.mount.isOfImage && after.image === before.image) ||
+    facts.nextImageVolumes?.get(service)?.some((one) => absolutePath('/', one) === path);
+  if (isDeclared && !isInside) {
     const to = { kind: 'temporary', name: 'anonymous volume', subpath: '' } as const;
     return [{ code: 'data-replaced', service, path, from, to, isNew: true }];
   }
@@ -156,6 +159,13 @@ export function newVolumesOf({ before, after }: Update): Place[] {
       const now = placeAt(before, place.path, 1);
       return isPersistent(place) && (now === undefined || isAnonymous(now.mount));
     });
+}
+
+/** Reports whether a path with persistent data has no mount afterwards, so that a `VOLUME` of the image can take it. */
+export function vacatesPath({ before, after }: Update): boolean {
+  return placesOf(before).some(
+    (place) => isPersistent(place) && !after.mounts.some(({ target }) => target === place.path),
+  );
 }
 
 const isAnonymous = ({ type, source, isReadOnly }: MountView) =>

@@ -32,7 +32,8 @@ export type WrittenFiles = Readonly<{
 /** A check of the plan that has no result, so that the findings which it could have caused are missing. */
 export type UncheckedFact = Readonly<
   { service: string; reason: string } & (
-    | { check: 'written-files' | 'image-volumes' | 'secret-files' | 'newer-image' }
+    | { check: 'written-files' | 'secret-files' | 'newer-image' }
+    | { check: 'image-volumes' | 'next-image-volumes' }
     | { check: 'bind-conflicts'; source: string }
   )
 >;
@@ -44,6 +45,8 @@ export type Facts = Readonly<{
   storage?: ReadonlyMap<string, StorageState>;
   /** The `VOLUME` paths of the images that services run now, by service. `servicesWithNewVolumes` lists the services. */
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
+  /** The `VOLUME` paths of the images that services run afterwards, by service. `servicesWithVacatedPaths` lists the services. */
+  nextImageVolumes?: ReadonlyMap<string, readonly string[]>;
   /** The services whose tasks have all stopped or failed to start. They have no files to lose. */
   stopped?: readonly string[];
   /** The files that the running tasks have written since they became ready, by service. `replacedServices` lists the services. */

@@ -1,5 +1,5 @@
 import { withCarries } from './carries.ts';
-import { dataFindings, newVolumesOf } from './data.ts';
+import { dataFindings, newVolumesOf, vacatesPath } from './data.ts';
 import { databaseSettingFindings } from './database-settings.ts';
 import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
@@ -7,6 +7,7 @@ import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
 import { groupCopyFindings, joinedVolumes } from './group-copies.ts';
 import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
+import type { ServiceView } from './service-view.ts';
 import { settingFindings } from './settings.ts';
 import { writerFindings } from './writers.ts';
 import { withWrittenFiles } from './written-files.ts';
@@ -59,11 +60,16 @@ export function servicesWithNewVolumes(transition: Transition): string[] {
   );
 }
 
+/** Returns the new versions of the services for which the plan can use the `VOLUME` paths of their next image. */
+export function servicesWithVacatedPaths(transition: Transition): ServiceView[] {
+  return updatesOf(transition).flatMap((one) => (vacatesPath(one) ? one.after : []));
+}
+
 /** Reports whether any facts about volumes and images could make the plan destructive. */
 export function mayBeDestructive(transition: Transition): boolean {
   const isHiding = ofClass(dataFindings(transition, {}), 'destructive').length > 0;
-  const isJoining = joinedVolumes(transition).length > 0;
-  return isHiding || isJoining || servicesWithNewVolumes(transition).length > 0;
+  const needingFacts = [joinedVolumes, servicesWithNewVolumes, servicesWithVacatedPaths];
+  return isHiding || needingFacts.some((list) => list(transition).length > 0);
 }
 
 function withKeptCounts({ before, after }: Transition, { keptCounts = [] }: Facts): Transition {

@@ -79,6 +79,7 @@ const UNCHECKED: Readonly<Record<ServiceCheck, (service: string) => string>> = {
   'written-files': (service) =>
     `this deletes files that ${service} has written outside its volumes`,
   'image-volumes': (service) => `a new volume of ${service} replaces an anonymous one with data`,
+  'next-image-volumes': (service) => `an empty VOLUME of its image replaces the data of ${service}`,
   'secret-files': (service) =>
     `the image of ${service} contains the secret files of its build context`,
   'newer-image': (service) => `${service} gets the newest image of its tag`,

@@ -14,7 +14,11 @@ import type {
 } from '../plan/facts.ts';
 import { viewOfJson } from '../plan/json-view.ts';
 import { isPerNode, placesOf } from '../plan/places.ts';
-import { servicesWithNewVolumes, storageInQuestion } from '../plan/plan.ts';
+import {
+  servicesWithNewVolumes,
+  servicesWithVacatedPaths,
+  storageInQuestion,
+} from '../plan/plan.ts';
 import { replacedServices } from '../plan/written-files.ts';
 import type { ClusterReader } from '../resolve/client.ts';
 import { ImageLookups } from '../resolve/image-lookups.ts';
@@ -26,10 +30,10 @@ import { TaskSearches } from './task-searches.ts';
 export type FactReader = Pick<ClusterApi, 'get' | 'tryGet'>;
 
 type ContainerFacts = Required<
-  Pick<Facts, 'imageVolumes' | 'stopped' | 'writtenFiles' | 'unchecked'>
+  Pick<Facts, 'imageVolumes' | 'nextImageVolumes' | 'stopped' | 'writtenFiles' | 'unchecked'>
 >;
 
-/** Finds out what the tasks that a release replaces have written. */
+/** Finds out what the tasks that a release replaces have written, and which volumes their images declare. */
 export async function readContainerFacts(
   api: FactReader,
   transition: Transition,
@@ -59,7 +63,13 @@ export async function readContainerFacts(
       return facts;
     }),
   );
-  return { imageVolumes, stopped, writtenFiles, unchecked: unchecked.flat() };
+  const nextImageVolumes = new Map<string, readonly string[]>();
+  for (const { name: service, image } of servicesWithVacatedPaths(transition)) {
+    const declared = await lookups.volumes(image);
+    if ('paths' in declared) nextImageVolumes.set(service, declared.paths);
+    else unchecked.push([{ service, check: 'next-image-volumes', reason: declared.problem }]);
+  }
+  return { imageVolumes, nextImageVolumes, stopped, writtenFiles, unchecked: unchecked.flat() };
 }
 
 /** Asks the nodes for the storage that the plan depends on. Managers of 0.5.0 and later report these states themselves. */

@@ -107,6 +107,14 @@ type Case = readonly [
 
 const DESTRUCTIVE: readonly Case[] = [
   [
+    'a volume of several replicas that leaves a VOLUME of the next image',
+    db(['spread:/data'], replicas(3)),
+    db(['spread:/other'], replicas(3)),
+    ['data-replaced'],
+    /loses its data at \/data, because an anonymous volume/,
+    { nextImageVolumes: new Map([['shop_db', ['/data/']]]) },
+  ],
+  [
     'a renamed volume key',
     DATA,
     db(['b:/data']),

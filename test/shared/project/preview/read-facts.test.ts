@@ -57,6 +57,7 @@ test('a deployment that changes no mount asks for nothing', async (t) => {
   t.is((await readStorageStates(api, transition, {})).size, 0);
   t.deepEqual(await readContainerFacts(api, transition), {
     imageVolumes: new Map(),
+    nextImageVolumes: new Map(),
     stopped: [],
     writtenFiles: new Map(),
     unchecked: [],
@@ -75,10 +76,18 @@ test('readContainerFacts() reads the running image and the tasks of a service th
     t.deepEqual(await readContainerFacts(api, specTransition(specsOf(), specsOf('a:/data'))), {
       writtenFiles: new Map([['shop_db', { directories: [], isComplete: true, volumes: [] }]]),
       imageVolumes: new Map([['shop_db', ['/data']]]),
+      nextImageVolumes: new Map(),
       stopped,
       unchecked: [],
     });
   }
+});
+
+test('readContainerFacts() reads the next image of a service whose volume leaves its path', async (t) => {
+  const api = clusterWith({ '/tasks': [], '/distribution/db:1/volumes': { Volumes: ['/data'] } });
+  const moved = specTransition(specsOf('a:/data'), specsOf('a:/other'));
+  const { nextImageVolumes } = await readContainerFacts(api, moved);
+  t.deepEqual(nextImageVolumes, new Map([['shop_db', ['/data']]]));
 });
 
 test('readEarlierSpecs() returns the services that were changed after a successful release', async (t) => {
