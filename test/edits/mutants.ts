@@ -115,8 +115,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       inPlan(
         'writers.ts',
-        'if (hasSeveralTasks(before) || !hasSeveralTasks(after))',
-        'if (!hasSeveralTasks(before) || !hasSeveralTasks(after))',
+        'hasSeveralTasks(update.before) ? []',
+        '!hasSeveralTasks(update.before) ? []',
       ),
     ],
   },

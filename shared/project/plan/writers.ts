@@ -45,11 +45,12 @@ export function writerFindings(transition: Transition, facts: Facts): Finding[] 
         !stillUsed.some((other) => isSame(place, other));
       return [
         ...fewerReplicas(update, data),
-        ...moreReplicas(update, stillUsed),
+        ...(hasSeveralTasks(update.before) ? [] : sharedByReplicas(update.after, stillUsed)),
         ...otherNodes(update, stillUsed),
         ...otherImage(update, [...stillUsed, ...next.filter(isRegained)]),
       ];
     }),
+    ...renamedWithMoreReplicas(transition, facts),
     ...otherWriters(transition, facts),
     ...transition.after.flatMap((after) => changedCopies(transition, after, facts)),
   ];
@@ -81,8 +82,9 @@ function fewerReplicas({ before, after }: Update, data: readonly Place[]): Findi
   ];
 }
 
-function moreReplicas({ before, after }: Update, data: readonly Place[]): Finding[] {
-  if (hasSeveralTasks(before) || !hasSeveralTasks(after)) return [];
+/** Finds the `data` of a single writer that the replicas of a service write. */
+function sharedByReplicas(after: ServiceView, data: readonly Place[]): Finding[] {
+  if (!hasSeveralTasks(after)) return [];
   // The choice of the copies shows that the user expects several writers, which is still wrong for a database.
   if (PLACE_COPIES_LABEL in after.labels && databaseOfView(after) === undefined) return [];
   return placesOf(after)
@@ -96,6 +98,15 @@ function moreReplicas({ before, after }: Update, data: readonly Place[]): Findin
     }));
 }
 
+/** Finds the data of a removed service with one replica that the replicas of a new service write, as after a rename. */
+function renamedWithMoreReplicas({ before, after }: Transition, facts: Facts): Finding[] {
+  const data = absentFrom(before, after)
+    .filter((one) => !hasSeveralTasks(one))
+    .flatMap(placesOf)
+    .filter((place) => holdsData(place, facts));
+  return absentFrom(after, before).flatMap((service) => sharedByReplicas(service, data));
+}
+
 /** Finds the named volumes of which the replicas start or cease to write a copy on each node. */
 function changedCopies(transition: Transition, after: ServiceView, facts: Facts): Finding[] {
   const { name: service, labels } = after;
@@ -107,7 +118,7 @@ function changedCopies(transition: Transition, after: ServiceView, facts: Facts)
     const data = earlier.filter(
       (one) => holdsData(one, facts) && kept.some((it) => isSame(one, it)),
     );
-    // `moreReplicas` reports a database that had one replica.
+    // `sharedByReplicas` reports a database that had one replica.
     const corrupted =
       isDatabase && (before === undefined || earlier.length > 0) ? replicaPlaces(after) : [];
     return [

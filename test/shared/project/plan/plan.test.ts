@@ -344,6 +344,13 @@ const SURPRISING: readonly Case[] = [
     /shop_a/,
   ],
   [
+    'a renamed service with a second replica',
+    db(['/srv/a:/data']),
+    { store: { volumes: ['/srv/a:/data'], ...replicas(2) } },
+    ['copies-left', 'second-writer'],
+    /several tasks of shop_store write to host path \/srv\/a/,
+  ],
+  [
     'a second replica with data',
     DATA,
     db(['a:/data'], replicas(3)),
