@@ -15,6 +15,7 @@ import { Observer, rowsIn, rowsOnDisk } from './observer.ts';
 import { checkRefusal, checkSuccess, type Violation } from './oracle.ts';
 import {
   ALLOW,
+  Announcement,
   carriedBinds,
   hasCopiedConflict,
   OVERWRITE,
@@ -463,6 +464,10 @@ class Session {
     // A content that the user has knowingly brought back is the current one again.
     for (const content of after.containers.flatMap(({ secrets }) => Object.values(secrets)))
       this.#revoked.delete(content);
+    // A service without replicas has no container that shows the content.
+    const plan = new Announcement(output, stack);
+    for (const name of isDeployment && args.includes(ALLOW) ? this.#rotated.keys() : [])
+      if (plan.callsDestructive(name)) this.#revoked.delete(project.files[name] ?? '');
     return violations;
   }
 
