@@ -1,9 +1,9 @@
 // Which tasks can serve their HTTP routes. A task can be healthy without listening on a route's port, because its health
 // check does not test that port, or because the agent has stopped waiting for it.
 
-import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type ServiceSpec, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
-import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
+import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { awaitsResponse, isUnresponsive } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
@@ -15,6 +15,25 @@ export function closedPortsOf({ status }: Task): readonly number[] {
 export function listensOnNoRoute(task: Task): boolean {
   const closed = closedPortsOf(task);
   return closed.length > 0 && routePorts(routesOfTask(task)).every((port) => closed.includes(port));
+}
+
+/**
+ * Reports whether the status of a running task describes other ports than those that `spec` requires. A change of only the
+ * ports or routes keeps the task, and its node checks it again a moment later.
+ */
+export function hasOutdatedPorts(task: Task, spec: ServiceSpec | undefined): boolean {
+  if (!isRunning(task)) return false;
+  const routed = routePorts(routesOfSpec(spec));
+  const targets = (spec?.endpoint?.ports ?? [])
+    .filter(({ protocol }) => (protocol || 'tcp') === 'tcp')
+    .map(({ targetPort }) => targetPort);
+  const required = routed.length > 0 ? routed : targets;
+  const { closedPorts, closedTargets, listeners } = task.status ?? {};
+  const closed = closedPorts ?? closedTargets;
+  if (closed !== undefined) return closed.ports.some((port) => !required.includes(port));
+  if (required.length === 0 || !listeners?.ports.length) return false;
+  const isOpen = (port: number) => listeners.ports.includes(port);
+  return !(routed.length > 0 ? routed.every(isOpen) : targets.some(isOpen));
 }
 
 /** Reports whether the proxies send requests to the task. */

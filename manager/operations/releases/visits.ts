@@ -18,6 +18,7 @@ import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';
+import { hasOutdatedPorts } from '../../model/routes/route-readiness.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -57,7 +58,8 @@ const REPEAT_MS = 2_000;
 const PREVIEW_MS = 2_000;
 /** A task can close the connection of a visit by exiting, which its node reports only afterwards. */
 const EXIT_REPORT_MS = 500;
-const ALLOCATION_MS = 5_000;
+/** The longest wait for the allocator and the nodes to follow a change of ports. */
+const PORT_CHANGE_MS = 5_000;
 const NO_BASELINE: Baseline = { workingAddresses: [], respondingAddresses: [] };
 const NO_TASKS = 'the service is scaled to zero';
 const NO_PROBE = 'no node could send a probe';
@@ -82,7 +84,7 @@ export class ReleaseVisits {
   readonly #wake: () => void;
   #preview: { baseline?: Baseline } | undefined;
   #watch: Watch | undefined;
-  #unallocatedSinceMs: number | undefined;
+  #portChangeSinceMs: number | undefined;
 
   /** `wake` is called when a method may return another result. */
   constructor(deps: VisitDeps, wake: () => void) {
@@ -109,10 +111,11 @@ export class ReleaseVisits {
   /** Visits all addresses of a release whose services are ready. */
   after(release: Release): VisitProgress {
     const { store, clock } = this.#deps;
-    // A change of only the ports is ready at once, but the allocator publishes them in a later transaction.
-    if (this.#watch === undefined && hasUnallocatedPort(store, release)) {
-      this.#unallocatedSinceMs ??= clock.monotonicMs();
-      if (clock.monotonicMs() - this.#unallocatedSinceMs < ALLOCATION_MS)
+    // A change of only the ports is ready at once, but the allocator publishes them and the nodes check them later.
+    const isChanging = () => hasUnallocatedPort(store, release) || hasUncheckedPort(store, release);
+    if (this.#watch === undefined && isChanging()) {
+      this.#portChangeSinceMs ??= clock.monotonicMs();
+      if (clock.monotonicMs() - this.#portChangeSinceMs < PORT_CHANGE_MS)
         return { visited: undefined, warnings: [] };
     }
     this.#watch ??= this.#visitAll(release);
@@ -335,6 +338,16 @@ function hasUnallocatedPort(view: ReadView, { services }: Release): boolean {
         (one) => one.targetPort === targetPort && [0, one.publishedPort].includes(publishedPort),
       );
     return !(spec?.endpoint?.ports ?? []).every(isAllocated);
+  });
+}
+
+/** Reports whether a task that the release has kept is yet to be checked against the ports of its changed service. */
+function hasUncheckedPort(view: ReadView, { services, meta }: Release): boolean {
+  const isKept = (task: Task) => (task.meta?.createdAtMs ?? 0) < (meta?.createdAtMs ?? 0);
+  return services.some(({ serviceId, applied }) => {
+    if (!applied) return false;
+    const spec = view.get('service', serviceId)?.spec;
+    return replicaTasks(view, serviceId).some((one) => isKept(one) && hasOutdatedPorts(one, spec));
   });
 }
 
