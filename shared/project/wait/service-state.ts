@@ -179,7 +179,9 @@ export function serviceState(
   const hasSchedule = labels[CRON_SCHEDULE_LABEL] !== undefined;
   const isStopped = STOPPED.includes(update.state);
   const isBusy = update.state === 'updating' || update.state === 'rollback_started';
-  const isReady = job ? isDone || hasSchedule : (hasAllTasks && !isBusy) || isDone;
+  const older = isStopped || isBusy ? (service.runningTasks ?? 0) - started.length : 0;
+  // If the new tasks have finished beside old ones, the old version is still the one that runs.
+  const isReady = job ? isDone || hasSchedule : isDone ? older <= 0 : hasAllTasks && !isBusy;
   const isRolledBack = update.state === 'rollback_completed';
   // The reason of a paused update names its task, but not that task's error. A finished rollback names neither.
   const culpritId = isStopped ? findReason(update.reason, 'task-failed')?.taskId : undefined;
@@ -202,7 +204,6 @@ export function serviceState(
   const isEverRestarted = started.length > 0 && started[0]?.restart.condition === 'any';
   const server = tasks.find((task) => isRunning(task) && runsServer(task.reason));
 
-  const older = isStopped || isBusy ? (service.runningTasks ?? 0) - started.length : 0;
   return {
     name,
     text: job ? `${job.done}/${job.total} completed` : countText(running, wanted, older),

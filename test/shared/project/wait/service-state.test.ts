@@ -126,6 +126,21 @@ test('a service that cannot make progress reports the reason', (t) => {
   );
 });
 
+test('an update is not ready if its new tasks have exited with 0 while an old one runs', (t) => {
+  const Mode = { Replicated: { Replicas: 1 } };
+  const TaskTemplate = { RestartPolicy: { Condition: 'on-failure' } };
+  const during = (State: string, RunningTasks: number) =>
+    stateOf(Mode, ['complete'], {
+      Spec: { Name: 'web', Mode, TaskTemplate, Labels: { 'shoal.may-finish': 'true' } },
+      ServiceStatus: { RunningTasks, DesiredTasks: 1 },
+      UpdateStatus: { State, Message: 'update paused due to failure' },
+    });
+  t.true(during('completed', 0).reached.healthy);
+  t.false(during('updating', 1).reached.healthy);
+  t.false(during('paused', 1).reached.healthy);
+  t.regex(during('paused', 1).failure ?? '', /paused due to failure/);
+});
+
 test('a paused update and a timeout report the task that has exited', (t) => {
   const waitFor = (states: readonly string[], more?: Partial<ServiceJson>) => {
     const all = new Map([['web', stateOf(REPLICATED, states, more)]]);
