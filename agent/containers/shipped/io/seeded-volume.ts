@@ -79,6 +79,9 @@ export function seedVolume(root: string, seed: Seed): Promise<readonly string[]>
     const isPlaceholder = !preparation && entries.every(({ type }) => type === 'directory');
     const isKept = isCurrent || (isPlaceholder && (await isWritten(root)));
     const undecided = isKept ? earlier : await update(root, seed, entries, record, preparation);
+    // A volume that a copy has filled has no record yet, but a rollback can return to this version.
+    if (isKept && record === undefined)
+      await addToHistory(root, { version, entries: fingerprintsOf(entries) });
     if (await isMissing(root, parts)) {
       await staged(root, [[CONTENT_PATH, entries]], (staging) => addMissing(staging, root, parts));
       await syncFileSystem(root);

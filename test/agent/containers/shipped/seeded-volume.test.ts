@@ -157,6 +157,18 @@ test('a project that lacks the source removes nothing from a written volume', as
   t.deepEqual(files(), { ...FIRST, log: '' });
 });
 
+test('a rollback returns to the empty source with which a copied volume has started', async (t) => {
+  const { seed, files, compare, prepare, content } = volume(t);
+  fs.mkdirSync(content);
+  fs.writeFileSync(join(content, 'rows'), 'data');
+  await seed('1', {});
+  await seed('2', { conf: '2' });
+  t.deepEqual(await compare('1'), { State: 'compared', Changes: 1, Conflicts: [] });
+  await prepare('1');
+  await seed('1', {});
+  t.deepEqual(files(), { rows: 'data' });
+});
+
 test('a file replaces the empty directory that stood in for it', async (t) => {
   const { seed, root, content } = volume(t);
   await seed('1', {});
