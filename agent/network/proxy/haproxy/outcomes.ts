@@ -33,7 +33,11 @@ export function outcomesOf(
   // HAProxy 3.0 also marks a response as broken if the client leaves. The faults exclude that case.
   const truncated = Math.min(broken, faults);
   // Older versions mark few bodies as broken. Their aborts also include resets that follow a complete response.
-  const aborts = version && isAtLeast(version, '3.0') ? 0 : added('taskAborts');
+  // They can count one abort twice, but each also has a response error or a broken body.
+  const aborts =
+    version && isAtLeast(version, '3.0')
+      ? 0
+      : Math.min(added('taskAborts'), added('responseErrors') + truncated);
   const failed = Math.max(dropped + truncated, aborts);
   const requests = responses + dropped;
   const errors =

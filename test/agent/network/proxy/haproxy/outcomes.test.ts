@@ -42,6 +42,19 @@ test('outcomesOf() does not estimate from responses that end during a reading', 
   t.like(outcomesOf(VERSION, ZERO, now, { count: 1, broken: 1 }), { requests: 3, errors: 1 });
 });
 
+test('outcomesOf() counts each failure once with HAProxy 2.6', (t) => {
+  const version = { text: '2.6.12', major: 2, minor: 6 };
+  for (const [failure, counters, broken] of [
+    ['a reset in an upload', { unanswered: 1, taskAborts: 1, responseErrors: 1 }, 0],
+    ['a reset that is counted twice', { unanswered: 1, taskAborts: 2, responseErrors: 1 }, 0],
+    ['a body that is marked as broken', { taskAborts: 1 }, 1],
+    ['a broken body without a mark', { taskAborts: 1, responseErrors: 1 }, 0],
+  ] as const) {
+    const now = { ...ZERO, responses: 3, ...counters };
+    t.like(outcomesOf(version, ZERO, now, { count: 3, broken }), { errors: 1 }, failure);
+  }
+});
+
 test('matchEvents() keeps an event that precedes its response for one reading', (t) => {
   t.deepEqual(matchEvents(2, 3), { matched: 2, spare: 1 });
   t.deepEqual(matchEvents(5, 0, 1), { matched: 1, spare: 0 });
