@@ -18,6 +18,7 @@ export type BackendUse = Readonly<{
   route: string;
   canary: boolean;
   isHolding: boolean;
+  timeoutMs: number;
 }>;
 
 /** Converts updates to tables. The cost of an update depends on the services and host names that it changes. */
@@ -74,6 +75,7 @@ export class DesiredState {
         route: plan.route.name,
         canary: group === 'canary' || plan.isAllCanary,
         isHolding: plan.isHolding,
+        timeoutMs: plan.route.timeoutMs,
       }
     );
   }

@@ -101,7 +101,11 @@ export function boundOf({ servers }: QueueStats): number {
   return servers.values().reduce((sum, { queued }) => sum + queued, 0);
 }
 
-export function readingOf(before: Snapshot, now: Snapshot, elapsedMs: number): QueueReading {
+export function readingOf(
+  before: Snapshot,
+  now: Snapshot,
+  elapsedMs: number,
+): Omit<QueueReading, 'timeoutMs'> {
   const { left, served, abandoned } = now.events;
   const { pages = [], files = [] } = Object.groupBy(served, ({ isFile }) =>
     isFile ? 'files' : 'pages',

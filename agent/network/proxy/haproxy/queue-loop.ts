@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../../../shared/clock.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { RequestQueue } from '../queue/request-queue.ts';
-import { type QueuePolicy, TICK_MS } from '../queue/types.ts';
+import type { QueuePolicy } from '../queue/types.ts';
 import type { Layout } from './layout.ts';
 import {
   boundOf,
@@ -17,6 +17,8 @@ import { NO_LIMIT, RENEW_POLICIES } from './queue-rules.ts';
 import { expectSuccess, parseStickTable, type Run } from './runtime-api.ts';
 import { backendOf, type Change, type Tables } from './tables.ts';
 
+/** The interval at which a backend is read and its policy is applied. */
+export const TICK_MS = 250;
 /** A backend is read until it has had no traffic for this time. */
 const IDLE_AFTER_MS = 15_000;
 
@@ -37,6 +39,7 @@ export type QueueWorker = Readonly<{
   inTurn(work: () => Promise<void>): Promise<void>;
   /** False during a reload, and while the worker's state is unknown. */
   isReady(): boolean;
+  timeoutMsOf(backend: string): number;
 }>;
 
 /** A backend that had a policy since the previous sample. `bound` counts the requests that wait for a particular task. */
@@ -246,7 +249,7 @@ export class QueueLoop {
     const reading = readingOf(queue.snapshot, snapshot, Math.max(1, nowMs - queue.readAtMs));
     queue.snapshot = snapshot;
     queue.readAtMs = nowMs;
-    queue.policy = queue.rule.update(reading);
+    queue.policy = queue.rule.update({ ...reading, timeoutMs: this.#worker.timeoutMsOf(backend) });
     // The classes of the order last for 56 hours, and start again whenever no request has one.
     if (reading.waiting === 0) queue.sinceMs = clock.now();
     queue.window.ticks += 1;

@@ -31,9 +31,7 @@ export class Admission {
         isMany(traffic.left + 2 * now.abandoned, arrived));
 
     const highest = lately.givenUp > lately.pages + 2 ? Math.min(this.ceiling, used) : this.ceiling;
-    // After a collapse, the usual latency can be so high that no response counts as a page.
-    const served = Math.max(outcomes.pages, outcomes.weight);
-    const ceiling = Math.max(2, highest + CEILING_STEP * (served / 2 - outcomes.givenUp));
+    const ceiling = Math.max(2, highest + CEILING_STEP * (outcomes.pages / 2 - outcomes.givenUp));
     this.ceiling = ceiling < 2 * lowestLimits ? ceiling : Infinity;
     const surplus = Math.max(0, 1 - (ADMITTED_FACTOR * (sent + 1)) / arrived);
     // The share applies to all arrivals of the next tick.

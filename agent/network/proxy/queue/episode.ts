@@ -28,12 +28,13 @@ export function isPilingUp({ arrived, used }: Tick, traffic: Traffic, usual: Bas
   return isSlower && used - usual.used > BUDGET_FACTOR * explained + FEW;
 }
 
-/** Reports whether most clients give up because the tasks are slow. That is the only sign of a gradual overload. */
+/** Reports whether pages are overdue, or most clients give up because the tasks are slow. Those are the only signs of a gradual overload. */
 export function isCollapsing(traffic: Traffic, usual: Baseline): boolean {
   const { abandoned, givenUp, pages } = traffic.lately;
+  if (traffic.isOverdue) return true;
   const hasNoPages =
     usual.missingPages > MISSING_PAGES || (usual.isNew && pages === 0 && givenUp > FEW);
-  return abandoned > FEW + 2 * pages && (hasNoPages || traffic.exceededPatience !== undefined);
+  return abandoned > FEW + 2 * pages && (hasNoPages || traffic.exceededPatience > 0);
 }
 
 /** No limit begins for `pause` seconds after one has ended. */
@@ -52,12 +53,11 @@ export class Episode {
   #failing = 0;
   /** The outcomes since then. */
   readonly #sinceFailing = new Outcomes();
-  readonly #relief: Relief;
+  readonly #relief = new Relief();
   #failedTrials = 0;
   #nextTrialAt = 0;
 
   constructor(traffic: Traffic, usual: Baseline) {
-    this.#relief = new Relief(usual);
     this.#isConfirmed = isCollapsing(traffic, usual);
   }
 
@@ -88,8 +88,8 @@ export class Episode {
   }
 
   correction(tick: Tick, traffic: Traffic, usual: Baseline): Correction | undefined {
-    const { lately, exceededPatience: patience = 0 } = traffic;
-    const isAtPatience = patience > 0.8 * lately.latency;
+    const { lately, exceededPatience, isOverdue, overdue } = traffic;
+    const isAtPatience = isOverdue || exceededPatience > 0.8 * lately.latency;
     if (!isAtPatience && tick.waiting > 0 && this.#age >= this.#nextTrialAt)
       this.trial ??= this.#relief.trial(tick, traffic, usual);
     if (this.trial) return this.#continue(this.trial, tick, traffic, usual.budget);
@@ -99,7 +99,7 @@ export class Episode {
       return { slots: PROBE_SLOTS };
     }
     // The usual latency can be beyond the clients' patience, if it has risen gradually.
-    const budget = patience / 2;
+    const budget = (isOverdue ? overdue : exceededPatience) / 2;
     return isAtPatience && budget < BUDGET_FACTOR * usual.latency ? { budget } : undefined;
   }
 
@@ -110,6 +110,8 @@ export class Episode {
     this.trial = undefined;
     this.#relief.reset();
     this.#nextTrialAt = this.#age + TRIAL_S * (2 ** this.#failedTrials++ - Number(trial.hasHelped));
-    return trial.hasHelped ? { budget: Math.max(budget, trial.budget), slots: 0 } : { slots: 0 };
+    // The gain can have come from other proxies, whose trials would then raise the budgets without end.
+    const raised = trial.hasHelped ? Math.min(trial.budget, traffic.overdue / 4) : 0;
+    return { ...(raised > budget && { budget: raised }), slots: 0 };
   }
 }

@@ -1,4 +1,4 @@
-import type { TaskReading } from './types.ts';
+import type { QueueReading, TaskReading } from './types.ts';
 
 /** Quicker responses are mostly static files, so they count less towards the latency of pages. */
 const STATIC_S = 0.05;
@@ -7,8 +7,9 @@ const PAGE_SHARE = 1 / 3;
 /** A task is always allowed this latency. A client that leaves it sooner has waited elsewhere, or was not interested. */
 export const MIN_BUDGET_S = 0.5;
 
-/** How responses are classified. The latencies are in seconds. */
+/** How responses are classified and weighted. The latencies are in seconds. */
 export type Scale = Readonly<{
+  weight: QueueReading['weight'];
   /** The usual latency of a page. */
   usual: number;
   /** The latency that a task is allowed to have. */
@@ -38,8 +39,8 @@ export class Outcomes {
   weight = 0;
   #logarithms = 0;
 
-  static of(reading: TaskReading, weight: number, scale: Scale): Outcomes {
-    const { usual, budget, poll, ignoresFiles } = scale;
+  static of(reading: TaskReading, scale: Scale): Outcomes {
+    const { weight, usual, budget, poll, ignoresFiles } = scale;
     const sums = new Outcomes();
     sums.responses = reading.responses;
     const filesMs = reading.filesMs.filter((ms) => !ignoresFiles || ms > 1000 * budget);

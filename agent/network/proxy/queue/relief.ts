@@ -26,13 +26,10 @@ export class Relief {
   /** True once the limit has made pages quick, or a trial has filled the tasks. Slow requests are then probably a backlog. */
   #canFill = false;
 
-  constructor(usual: Baseline) {
-    this.#peak.pages = usual.pages * LATELY_S;
-  }
-
   /** `age` is the time since the limit began. */
   add({ seconds, tasks, used, outcomes }: Tick, { lately }: Traffic, usual: Baseline, age: number) {
     const peak = this.#peak;
+    peak.pages ||= usual.pages * LATELY_S;
     // A removed task takes its share of the peaks along, and can leave a backlog in a shared database.
     const kept = tasks < this.#tasks ? tasks / this.#tasks : 1;
     this.#tasks = tasks;

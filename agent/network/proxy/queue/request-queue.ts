@@ -35,7 +35,7 @@ export class RequestQueue {
   /** Returns undefined while the tasks have no limit. */
   update(reading: QueueReading): QueuePolicy | undefined {
     const { tick, byTask } = this.#count(reading);
-    this.#traffic.add(tick);
+    this.#traffic.add(tick, reading.timeoutMs);
     this.#usual.add(tick, this.#traffic, this.#episode !== undefined);
     const fixed = this.#fixedLimit;
     if (fixed === undefined) this.#review(tick);
@@ -75,16 +75,16 @@ export class RequestQueue {
     const { latency, stalled, lately } = this.#traffic;
     const { latency: usual, budget } = this.#usual;
     const poll = Math.max(LONG_POLL_MS / 1000, POLL_FACTOR * Math.max(latency, stalled, budget));
-    const scale = { usual, budget, poll, ignoresFiles: lately.slow + lately.givenUp > 1 };
+    const scale = { weight, usual, budget, poll, ignoresFiles: lately.slow + lately.givenUp > 1 };
     const sums = { sent: 0, used: 0, active: 0, outcomes: new Outcomes() };
     const tick = { seconds, arrived, left, waiting, tasks: tasks.size, ...sums };
     const byTask: [name: string, TaskLimit, Outcomes][] = [];
     for (const name of this.#tasks.keys()) if (!tasks.has(name)) this.#tasks.delete(name);
     for (const [name, each] of tasks) {
       const task = this.#tasks.get(name) ?? new TaskLimit(this.#episode && this.#firstSlots());
-      const outcomes = Outcomes.of(each, weight, scale);
+      const outcomes = Outcomes.of(each, scale);
       this.#tasks.set(name, task);
-      task.count(each, outcomes, { seconds, weight, poll });
+      task.count(each, outcomes, seconds, scale);
       tick.sent += each.sent;
       tick.used += task.used;
       tick.active += each.active;

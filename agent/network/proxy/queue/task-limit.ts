@@ -1,4 +1,4 @@
-import { MIN_BUDGET_S, type Outcomes } from './outcomes.ts';
+import { MIN_BUDGET_S, type Outcomes, type Scale } from './outcomes.ts';
 import type { TaskReading } from './types.ts';
 
 /** The slots that a page with a latency of zero adds. Until a task has been too slow once, each second of latency counts, up to `maxS`. */
@@ -9,9 +9,6 @@ const FADE = 0.4;
 const CREDIT = 8;
 /** A task with a backlog of abandoned requests has this much less, so that a single request keeps its slot for 7 s. */
 const BURIED_SLOTS = 0.35;
-
-/** The length of a tick, `QueueReading.weight` and `Scale.poll`. */
-type Measure = Readonly<{ seconds: number; weight: number; poll: number }>;
 
 /** The limit of one task in one proxy. */
 export class TaskLimit {
@@ -47,7 +44,7 @@ export class TaskLimit {
     return Math.max(1, Math.round(total) + Math.floor(this.#newOthers));
   }
 
-  count(reading: TaskReading, outcomes: Outcomes, { seconds, weight, poll }: Measure): void {
+  count(reading: TaskReading, outcomes: Outcomes, seconds: number, { weight, poll }: Scale): void {
     const fade = (age: number) => Math.exp(-age / (FADE * poll));
     let added = reading.sent - reading.responses;
     // A long poll passes its slot on to the client's next one.

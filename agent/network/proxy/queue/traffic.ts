@@ -16,6 +16,8 @@ export type Tick = Readonly<{
 
 /** The time that `Traffic.lately` covers. */
 export const LATELY_S = 3;
+/** A latency above this share of the route's timeout, and above this minimum, is a backlog that grows towards the timeout. */
+const OVERDUE = { share: 1 / 3, minS: 20 } as const;
 
 /** The latest traffic of a backend, as sums in which older ticks fade. */
 export class Traffic {
@@ -29,10 +31,15 @@ export class Traffic {
   latency = 0;
   /** The time for which requests have waited while no page has ended. */
   stalled = 0;
+  /** The latency from which pages are overdue, and whether several are. */
+  overdue = Infinity;
+  isOverdue = false;
+  /** The patience of clients if many give up at about the time that pages take, and otherwise 0. */
+  exceededPatience = 0;
   readonly now = new Outcomes();
   readonly lately = new Outcomes();
 
-  add({ seconds, arrived, sent, left, waiting, outcomes }: Tick): void {
+  add({ seconds, arrived, sent, left, waiting, outcomes }: Tick, timeoutMs: number): void {
     this.stalled = waiting === 0 || outcomes.pages + outcomes.givenUp ? 0 : this.stalled + seconds;
     const kept = Math.max(0, 1 - seconds);
     this.arrived = kept * this.arrived + arrived;
@@ -41,13 +48,11 @@ export class Traffic {
     this.now.add(outcomes, kept * kept);
     const keptLately = Math.max(0, 1 - seconds / LATELY_S);
     this.arrivedLately = keptLately * this.arrivedLately + arrived;
-    if (this.lately.add(outcomes, keptLately).weight > 0.5) this.latency = this.lately.latency;
-  }
-
-  /** Returns the patience of clients if many give up at about the time that pages take, and otherwise undefined. */
-  get exceededPatience(): number | undefined {
-    const { givenUp, pages, patience, latency } = this.lately;
+    const { weight, givenUp, pages, patience, latency } = this.lately.add(outcomes, keptLately);
+    if (weight > 0.5) this.latency = latency;
+    this.overdue = Math.max(OVERDUE.minS, (OVERDUE.share * timeoutMs) / 1000);
+    this.isOverdue = pages > 3 && latency > this.overdue;
     const isExceeded = pages > 1 && givenUp > 2 + pages / 4 && patience < 2 * latency;
-    return isExceeded ? patience : undefined;
+    this.exceededPatience = isExceeded ? patience : 0;
   }
 }

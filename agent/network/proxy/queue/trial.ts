@@ -1,7 +1,7 @@
 import { BUDGET_FACTOR } from './baseline.ts';
 import { LATELY_S, type Tick, type Traffic } from './traffic.ts';
 
-/** The tasks get as many pages as they serve in a window of `factor` latencies, which adds a backlog of at most `backlogS`. */
+/** The tasks get as many pages as they serve in a window of `factor` latencies, which adds a backlog of at most `backlogS`, or half of it to a probable backlog. */
 const WINDOW = { factor: 4, backlogS: 8, failedShare: 0.75, proofS: 5, excess: 1.5 } as const;
 
 /**
@@ -25,7 +25,8 @@ export class Trial {
   slots(tick: Tick, { lately }: Traffic): number | undefined {
     const { seconds, active, used, arrived, waiting } = tick;
     const { latency, pages, capacity, streams } = this.#start;
-    const window = Math.min(WINDOW.factor * latency, latency + WINDOW.backlogS);
+    const backlogS = streams < Infinity ? WINDOW.backlogS / 2 : WINDOW.backlogS;
+    const window = Math.min(WINDOW.factor * latency, latency + backlogS);
     this.#age += seconds;
     const servesMore = Math.sqrt(lately.pages) > Math.sqrt(2 * pages) + 1 / 2;
     this.hasHelped ||= servesMore && lately.latency < this.budget;

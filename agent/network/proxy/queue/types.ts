@@ -1,5 +1,3 @@
-/** The interval at which a proxy reads a queue's backend and applies its policy. */
-export const TICK_MS = 250;
 /** A request that takes longer than this is a long poll. Its latency says nothing about the task's load. */
 export const LONG_POLL_MS = 10_000;
 
@@ -21,6 +19,7 @@ export type TaskReading = Readonly<{
 /** The requests of one backend of one proxy since the previous reading. */
 export type QueueReading = Readonly<{
   elapsedMs: number;
+  timeoutMs: number;
   /** All new requests, including those that the proxy has rejected or holds. */
   arrived: number;
   /** Requests in the queue, and those that are held because the service has no task. */

@@ -1,9 +1,6 @@
+import { TICK_MS } from '../../../../agent/network/proxy/haproxy/queue-loop.ts';
 import { RequestQueue } from '../../../../agent/network/proxy/queue/request-queue.ts';
-import {
-  LONG_POLL_MS,
-  type QueuePolicy,
-  TICK_MS,
-} from '../../../../agent/network/proxy/queue/types.ts';
+import { LONG_POLL_MS, type QueuePolicy } from '../../../../agent/network/proxy/queue/types.ts';
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { Random } from '../../../../shared/random.ts';
@@ -214,6 +211,7 @@ export class ModelProxy {
     for (const server of this.#servers) tasks.set(server.replica.name, server);
     const policy = queue.update({
       elapsedMs: nowMs - (this.#readAtMs ?? nowMs - TICK_MS),
+      timeoutMs: MAX_WAIT_MS,
       arrived: this.#arrived,
       waiting: this.waiting,
       left: this.#left,

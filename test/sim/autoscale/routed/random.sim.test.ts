@@ -65,6 +65,8 @@ const REGRESSIONS = [
   [349527, 'a chance pause of rare misses does not confirm a step'],
   [366865, 'rare quick pages end the limit beside a client that abandons its requests'],
   [366852, 'pages that have become very slow do not count as long polls'],
+  [370497, 'a proxy that has missed the surge sets a limit before requests time out'],
+  [658197, 'the repeated trials of several proxies do not exceed the patience of clients'],
 ] as const;
 
 for (const [seed, title] of sample(REGRESSIONS, 3)) {

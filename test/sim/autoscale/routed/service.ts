@@ -1,4 +1,4 @@
-import { TICK_MS } from '../../../../agent/network/proxy/queue/types.ts';
+import { TICK_MS } from '../../../../agent/network/proxy/haproxy/queue-loop.ts';
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import type { Random } from '../../../../shared/random.ts';
 import type { Conditions } from './conditions.ts';

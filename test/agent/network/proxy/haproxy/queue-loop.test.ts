@@ -1,13 +1,9 @@
 import test from 'ava';
 import { layoutOf } from '../../../../../agent/network/proxy/haproxy/layout.ts';
-import { QueueLoop } from '../../../../../agent/network/proxy/haproxy/queue-loop.ts';
+import { QueueLoop, TICK_MS } from '../../../../../agent/network/proxy/haproxy/queue-loop.ts';
 import { NO_LIMIT } from '../../../../../agent/network/proxy/haproxy/queue-rules.ts';
 import { type Change, Tables } from '../../../../../agent/network/proxy/haproxy/tables.ts';
-import {
-  type QueuePolicy,
-  type QueueReading,
-  TICK_MS,
-} from '../../../../../agent/network/proxy/queue/types.ts';
+import type { QueuePolicy, QueueReading } from '../../../../../agent/network/proxy/queue/types.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 
@@ -89,7 +85,7 @@ async function loopOf() {
       clock,
       log: { ...silentLog, warn: (message) => warnings.push(message) },
     },
-    { run: worker.run, inTurn: (work) => work(), isReady: () => true },
+    { run: worker.run, inTurn: (work) => work(), isReady: () => true, timeoutMsOf: () => 90_000 },
   );
   const tables = new Tables();
   const change = (table: Change['table'], key: string, to: string | undefined) => {
@@ -125,7 +121,7 @@ test('a queue is read only while it has traffic, and its rule learns the length 
   rule.policy = POLICY;
   worker.backend.begun = 3;
   await start();
-  t.like(rule.readings, [{ elapsedMs: 61_000, arrived: 3 }]);
+  t.like(rule.readings, [{ elapsedMs: 61_000, timeoutMs: 90_000, arrived: 3 }]);
   await clock.advance(60_000);
   t.is(rule.readings.length, 1 + 15_000 / TICK_MS);
   t.deepEqual([worker.policy, worker.servers.get('s1')?.limit], [undefined, NO_LIMIT]);

@@ -16,7 +16,8 @@ function reading(task: Partial<TaskReading> | undefined, fields: Partial<QueueRe
     abandonedMs: [],
   };
   const tasks = new Map(task === undefined ? [] : [['a', { ...whole, ...task }]]);
-  return { elapsedMs: 250, arrived: sent, waiting: 0, left: 0, weight: 1, tasks, ...fields };
+  const lengths = { elapsedMs: 250, timeoutMs: 60_000 };
+  return { ...lengths, arrived: sent, waiting: 0, left: 0, weight: 1, tasks, ...fields };
 }
 
 /** Returns a queue that has seen eight pages of 100 ms per second for a minute. */
@@ -43,6 +44,18 @@ test('a surge that piles up gets a limit near the requests in progress, oldest f
   const { policy, active } = overload(calmQueue());
   t.like(policy, { isNewestFirst: false, rejectedShare: 0, firstLimit: 2 });
   t.true(Math.abs((policy.limits.get('a') ?? 0) - active) <= 3);
+});
+
+test('a latency that creeps up gets a limit at a third of the timeout, and not before 20 s', (t) => {
+  const limitedAtS = (timeoutMs: number) => {
+    const queue = calmQueue();
+    for (let latencyMs = 100; latencyMs < 120_000; latencyMs += 50) {
+      const task = { active: Math.ceil((8 * latencyMs) / 1000), latenciesMs: times(2, latencyMs) };
+      if (queue.update(reading(task, { timeoutMs }))) return Math.floor(latencyMs / 1000);
+    }
+    return undefined;
+  };
+  t.deepEqual([10_000, 60_000, 180_000, 600_000].map(limitedAtS), [20, 20, 60, undefined]);
 });
 
 test('a small backlog of slow pages gets the limit of a new task', (t) => {
