@@ -6,8 +6,9 @@ import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volu
 import { ofClass } from '../../../shared/project/plan/findings.ts';
 import { specTransition } from '../../../shared/project/plan/json-facts.ts';
 import { mayBeDestructive } from '../../../shared/project/plan/plan.ts';
+import { EarlySearches } from '../../../shared/project/preview/early-searches.ts';
 import { originalName } from '../../../shared/project/resolve/file-version.ts';
-import { withBuildLog } from '../../build/io/build-log.ts';
+import { type BuildLog, withBuildLog } from '../../build/io/build-log.ts';
 import { serviceBuilder } from '../../build/io/service-builder.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { reviewPlan } from '../ask/review.ts';
@@ -28,13 +29,35 @@ export async function build(
     await refuseBeforeBuild(engine, await stackChange(engine, loaded), options);
   const plain = serviceBuilder(engine, buildPlace, { isDisposable: true });
   const builder = unattended?.builder(plain, loaded) ?? plain;
-  const images = await builtImages(builder, loaded.builds, buildPlace, (names, run) =>
-    withBuildLog(names, run, {
-      signal,
-      isVerbose: reporting.isVerbose || unattended !== undefined,
-    }),
-  );
-  return loaded.withImages(images);
+  const isVerbose = reporting.isVerbose || unattended !== undefined;
+  const earlySearches = new EarlySearches(engine);
+  const images = await builtImages(builder, loaded.builds, buildPlace, (names, run) => {
+    const search = () => earlySearches.start(deployedAmong(loaded, names));
+    const withSearches = (log: BuildLog) => run(onChangedContext(log, search));
+    return withBuildLog(names.join(', '), withSearches, { signal, isVerbose });
+  });
+  return { ...(await loaded.withImages(images)), earlySearches };
+}
+
+/** Calls `listener` when the steps of a build begin, if its context has changed. It then usually gives a new image. */
+function onChangedContext(log: BuildLog, listener: () => void): BuildLog {
+  let isDue = false;
+  return {
+    uploaded(bytes) {
+      log.uploaded(bytes);
+      isDue = bytes > 0;
+    },
+    write(text) {
+      log.write(text);
+      if (isDue) listener();
+      isDue = false;
+    },
+  };
+}
+
+function deployedAmong({ stack, specs }: LoadedStack, services: readonly string[]): string[] {
+  const names = services.map((service) => `${stack}_${service}`);
+  return specs.map(({ Name }) => Name).filter((name) => names.includes(name));
 }
 
 /** Reports whether the plan of a deployment can be destructive. Unlike the plan, this check hashes no secret. */

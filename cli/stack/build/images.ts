@@ -30,7 +30,7 @@ export async function composeBuild(
 
 /** Runs a build for the named services. */
 type BuildRunner = (
-  services: string,
+  services: readonly string[],
   build: (log?: BuildLog) => Promise<string[]>,
 ) => Promise<string[]>;
 
@@ -54,8 +54,9 @@ export async function builtImages(
     ]);
     const contexts = { ...options.contexts, ...Object.fromEntries(built) };
     const repositories = [...new Set(group.map(({ repository }) => repository))];
-    const references = await run(group.map(({ service }) => service).join(', '), (log) =>
-      build(repositories, { ...options, contexts }, log),
+    const references = await run(
+      group.map(({ service }) => service),
+      (log) => build(repositories, { ...options, contexts }, log),
     ).catch(withMissingFileHint);
     for (const { service, repository } of group)
       images.set(service, references[repositories.indexOf(repository)] ?? '');

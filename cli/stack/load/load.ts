@@ -9,6 +9,7 @@ import {
 } from '../../../shared/project/compose/meaning.ts';
 import type { PullPolicy } from '../../../shared/project/compose/pull-policy.ts';
 import type { Stack } from '../../../shared/project/compose/stack.ts';
+import type { EarlySearches } from '../../../shared/project/preview/early-searches.ts';
 import { checkGroupSupport } from '../../../shared/project/resolve/availability-groups.ts';
 import { type FileChoices, NO_CHOICES } from '../../../shared/project/resolve/bind-conflicts.ts';
 import { compareCopies } from '../../../shared/project/resolve/bind-copies.ts';
@@ -83,6 +84,8 @@ export type LoadedStack = Readonly<{
   replication: ReplicationSteps;
   /** Whether the builds have run. Otherwise `wanted` has their previous images, and the stack is only previewed. */
   isBuilt: boolean;
+  /** The searches of tasks that began during the builds. */
+  earlySearches?: EarlySearches;
   /** Returns the stack with the results of its builds, which `images` has by service. */
   withImages(images: ReadonlyMap<string, string>): Promise<LoadedStack>;
 }>;

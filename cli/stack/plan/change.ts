@@ -201,6 +201,7 @@ export async function stackChange(
         reruns: reruns.map(({ name }) => name),
       },
       networks: networkNames,
+      earlySearches: loaded.earlySearches,
       ...filesOf(source),
     },
     difference: () => differenceOf(...withVolumes(kept, after, liveVolumes), stack, variables),

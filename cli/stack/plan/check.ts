@@ -1,6 +1,7 @@
 import type { CopyTrial } from '../../../shared/project/plan/carries.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import {
+  type CheckApi,
   checkSteps,
   clusterFeatures,
   orderedSteps,
@@ -75,8 +76,9 @@ async function managersCheck(
   const plan = planFields(change, consent);
   const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
   // The two checks run together. The result or error of the second one counts only if no step is refused.
-  const ofSteps = checkSteps(engine, orderedSteps(steps, needs));
-  const ofRelease = hasReleases ? checkRelease(engine, stack, request) : undefined;
+  const api = withSharedReads(engine);
+  const ofSteps = checkSteps(api, orderedSteps(steps, needs));
+  const ofRelease = hasReleases ? checkRelease(api, stack, request) : undefined;
   await Promise.allSettled([ofSteps, ofRelease]);
   const refused = await ofSteps;
   const refusals = refused.map(({ step, message }) =>
@@ -97,6 +99,19 @@ async function managersCheck(
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return { refusals: foreignVolumes.map((volume) => foreignVolumeText(stack, volume)) };
   return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, ofRelease);
+}
+
+/** Both checks need each changed service, which is therefore read only once. */
+function withSharedReads(engine: Engine): CheckApi {
+  const reads = new Map<string, Promise<unknown>>();
+  return {
+    post: (path, body) => engine.post(path, body),
+    getForUpdate<T>(path: string) {
+      const read = reads.get(path) ?? engine.getForUpdate(path);
+      reads.set(path, read);
+      return read as Promise<T>;
+    },
+  };
 }
 
 /** Returns undefined unless the managers check plans. */

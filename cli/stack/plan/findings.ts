@@ -7,6 +7,7 @@ import type { Facts, Transition } from '../../../shared/project/plan/facts.ts';
 import { byClass, type Finding } from '../../../shared/project/plan/findings.ts';
 import { factsOfJson, specTransition } from '../../../shared/project/plan/json-facts.ts';
 import { planChanges } from '../../../shared/project/plan/plan.ts';
+import type { EarlySearches } from '../../../shared/project/preview/early-searches.ts';
 import {
   readContainerFacts,
   readEarlierSpecs,
@@ -33,6 +34,7 @@ export type PlanInput = Readonly<{
   envFiles: readonly string[];
   /** The env files whose variables the stack has stored. */
   importedFiles: readonly string[];
+  earlySearches?: EarlySearches | undefined;
 }>;
 
 type Deployment = Readonly<{
@@ -87,7 +89,7 @@ export async function findingsOf(
   const { transition, networks, facts, envFiles, importedFiles } = deployment.planInput;
   const [reported, ofContainers, secretFiles] = await Promise.all([
     ofManagers,
-    readContainerFacts(engine, transition),
+    readContainerFacts(engine, transition, deployment.planInput.earlySearches),
     secretFileFindings(engine, deployment.stack, deployment.builds, transition),
   ]);
   const ofCluster = reported

@@ -25,7 +25,8 @@ import { ImageLookups } from '../resolve/image-lookups.ts';
 import { lookUpSources } from '../resolve/source-lookup.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
-import { TaskSearches } from './task-searches.ts';
+import type { EarlySearches } from './early-searches.ts';
+import { TaskSearches, tasksPath } from './task-searches.ts';
 
 export type FactReader = Pick<ClusterApi, 'get' | 'tryGet'>;
 
@@ -37,6 +38,7 @@ type ContainerFacts = Required<
 export async function readContainerFacts(
   api: FactReader,
   transition: Transition,
+  early?: EarlySearches,
 ): Promise<ContainerFacts> {
   const gainsVolume = servicesWithNewVolumes(transition);
   const [lookups, searches] = [new ImageLookups(api), new TaskSearches(api)];
@@ -45,14 +47,10 @@ export async function readContainerFacts(
   const stopped: string[] = [];
   const unchecked = await Promise.all(
     replacedServices(transition).map(async ({ name: service, image }): Promise<UncheckedFact[]> => {
-      const filters = encodeURIComponent(JSON.stringify({ service: [service] }));
-      const tasks = await api.get<TaskJson[]>(`/tasks?filters=${filters}`);
-      const running = tasks.filter(({ Status }) => ['starting', 'running'].includes(Status.State));
-      if (tasks.length > 0 && running.length === 0) stopped.push(service);
-      const replicas = running.filter(
-        (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
-      );
-      const { found, gaps } = await searches.writtenFiles(replicas);
+      const { found, gaps, isStopped } =
+        (await early?.filesOf(service)) ??
+        (await searches.serviceFiles(await api.get<TaskJson[]>(tasksPath(service))));
+      if (isStopped) stopped.push(service);
       writtenFiles.set(service, found);
       const facts = gaps.map((reason) => ({ service, check: 'written-files', reason }) as const);
       if (!gainsVolume.includes(service)) return facts;

@@ -16,6 +16,17 @@ const CONCURRENT_SEARCHES = 6;
 /** How long one search can take, from its own start. */
 const SEARCH_MS = 5_000;
 
+/** What the tasks of a service have written outside their mounts. `gaps` has the reasons why further files can exist. */
+export type ServiceFiles = Readonly<{
+  found: WrittenFiles;
+  gaps: readonly string[];
+  /** Whether the service has tasks, and none of them runs. */
+  isStopped: boolean;
+}>;
+
+export const tasksPath = (service: string): string =>
+  `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`;
+
 /** The searches of one command. Once a search on a node has timed out, the node gets no further ones. */
 export class TaskSearches {
   readonly #api: Pick<ClusterApi, 'tryGet'>;
@@ -26,10 +37,17 @@ export class TaskSearches {
     this.#api = api;
   }
 
-  /** Returns what tasks have written outside their mounts. `gaps` has the reasons why further files can exist. */
-  async writtenFiles(
-    tasks: readonly TaskJson[],
-  ): Promise<Readonly<{ found: WrittenFiles; gaps: readonly string[] }>> {
+  /** Searches the replicas among all tasks of a service. */
+  async serviceFiles(tasks: readonly TaskJson[]): Promise<ServiceFiles> {
+    const running = tasks.filter(({ Status }) => ['starting', 'running'].includes(Status.State));
+    const replicas = running.filter(
+      (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
+    );
+    const isStopped = tasks.length > 0 && running.length === 0;
+    return { ...(await this.writtenFiles(replicas)), isStopped };
+  }
+
+  async writtenFiles(tasks: readonly TaskJson[]): Promise<Omit<ServiceFiles, 'isStopped'>> {
     // What a task writes before it is ready, its replacement writes again.
     const ready = tasks.filter(({ Status }) => Status.State === 'running');
     const results = await Promise.all(

@@ -12,6 +12,8 @@ type Checked = Readonly<{
   Features: readonly string[];
 }>;
 
+export type CheckApi = Pick<ClusterApi, 'getForUpdate' | 'post'>;
+
 /** A step that the managers would reject. */
 export type Refusal = Readonly<{ step: Step; message: string }>;
 
@@ -25,7 +27,7 @@ const PLACEHOLDER = 'IA==';
  * Has the managers validate and authorize the steps in order, without applying them. Returns no refusals if the manager
  * predates this check.
  */
-export async function checkSteps(api: ClusterApi, steps: readonly Step[]): Promise<Refusal[]> {
+export async function checkSteps(api: CheckApi, steps: readonly Step[]): Promise<Refusal[]> {
   const dataCharacters = steps.reduce(
     (sum, step) => sum + ('file' in step ? step.file.Data.length : 0),
     0,
@@ -70,7 +72,7 @@ async function check(api: Pick<ClusterApi, 'post'>, Changes: readonly Change[]):
 }
 
 async function changeOf(
-  api: ClusterApi,
+  api: CheckApi,
   step: Step,
   omitsLargeData: boolean,
 ): Promise<Change | undefined> {

@@ -91,7 +91,7 @@ export async function submitRelease(
  * Its other objects need not exist yet. Finds nothing if a manager predates this check.
  */
 export async function checkRelease(
-  api: ClusterApi,
+  api: Pick<ClusterApi, 'getForUpdate' | 'post'>,
   stack: string,
   request: Pick<
     ReleaseRequest,
