@@ -104,7 +104,12 @@ function renamedWithMoreReplicas({ before, after }: Transition, facts: Facts): F
     .filter((one) => !hasSeveralTasks(one))
     .flatMap(placesOf)
     .filter((place) => holdsData(place, facts));
-  return absentFrom(after, before).flatMap((service) => sharedByReplicas(service, data));
+  return absentFrom(after, before).flatMap((service) => {
+    // `changedCopies` reports the volumes of any new service whose replicas share one copy.
+    const reported = sharesOneCopy(service.labels) ? replicaPlaces(service) : [];
+    const others = data.filter((place) => !reported.some((one) => isSame(one, place)));
+    return sharedByReplicas(service, others);
+  });
 }
 
 /** Finds the named volumes of which the replicas start or cease to write a copy on each node. */

@@ -24,6 +24,7 @@ import type { ClusterReader } from '../resolve/client.ts';
 import { ImageLookups } from '../resolve/image-lookups.ts';
 import { lookUpSources } from '../resolve/source-lookup.ts';
 import type { ClusterApi } from '../steps/apply.ts';
+import { readTogether } from '../steps/read-together.ts';
 import { stackPath } from '../steps/release.ts';
 import type { EarlySearches } from './early-searches.ts';
 import { TaskSearches, tasksPath } from './task-searches.ts';
@@ -62,8 +63,14 @@ export async function readContainerFacts(
     }),
   );
   const nextImageVolumes = new Map<string, readonly string[]>();
-  for (const { name: service, image } of servicesWithVacatedPaths(transition)) {
-    const declared = await lookups.volumes(image);
+  const next = await readTogether(
+    servicesWithVacatedPaths(transition),
+    async ({ name, image }) => ({
+      service: name,
+      declared: await lookups.volumes(image),
+    }),
+  );
+  for (const { service, declared } of next) {
     if ('paths' in declared) nextImageVolumes.set(service, declared.paths);
     else unchecked.push([{ service, check: 'next-image-volumes', reason: declared.problem }]);
   }

@@ -385,6 +385,13 @@ const SURPRISING: readonly Case[] = [
     /corrupt/,
   ],
   [
+    'a renamed database whose replicas share one copy',
+    db(['a:/data'], { image: 'postgres:17' }),
+    { store: { volumes: ['one:/data'], ...replicas(2), image: 'postgres:17' } },
+    ['second-writer'],
+    /corrupt/,
+  ],
+  [
     'one copy instead of several',
     db(['a:/data'], replicas(2)),
     db(['one:/data'], replicas(2)),
