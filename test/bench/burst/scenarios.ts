@@ -82,7 +82,8 @@ export const SCENARIOS: readonly Scenario[] = [
   burst('burst-php-cpu', 'php-cpu'),
   burst('burst-node', 'node'),
   burst('burst-slow-php', 'php', { delayS: SLOW_START_S }),
-  burst('burst-500ms', 'gunicorn-500ms', { kind: 'settle', during: { load: 2.5, seconds: 180 } }),
+  // The last step is checked after about a minute, and its surplus stays for the 90 s of the stabilization window.
+  burst('burst-500ms', 'gunicorn-500ms', { kind: 'settle', during: { load: 2.5, seconds: 240 } }),
   zero('zero-php-cpu', 'php-cpu'),
   zero('zero-slow-gunicorn', 'gunicorn', { delayS: SLOW_START_S }),
   // The scenarios with the most requests have one task, so that more scenarios fit on the machine.

@@ -33,9 +33,9 @@ export class Trial {
     // At first, clients also leave because they have spent their patience in the queue.
     const isSettled = lately.patience > 2 * latency || this.#age > 2 * latency + LATELY_S;
     const isAbandoned = isSettled && lately.givenUp > lately.pages + 2;
-    // Responses that take much longer than the window count as long polls, so the trial sees neither them nor their clients leave.
-    const isSilent = this.#age > window + LATELY_S && lately.pages < pages / 8;
-    if (isAbandoned || isSilent || lately.latency > WINDOW.failedShare * window) return undefined;
+    // A timely page at the start shows that the latency came from a backlog, which the task has just worked off.
+    const isQuick = this.#age < 1 && tick.outcomes.timely > 0;
+    if (isAbandoned || isQuick || lately.latency > WINDOW.failedShare * window) return undefined;
     const isRefuted = this.#age > Math.min(latency + 1, WINDOW.proofS) && lately.pages < pages;
     const backlog = lately.patience > latency ? 2 * lately.givenUp : 0;
     const slots =

@@ -79,6 +79,21 @@ const afterIdle: Case = (server, seed) => {
   return { 'of the capacity': { value: served / 35 / capacity, bound: 0.85 } };
 };
 
+/** Five times the capacity of one task, which is slow for 2 s while it works off the first backlog. The worst of several routes counts. */
+const withStall: Case = (server, seed) => {
+  const capacity = capacityOf(server);
+  const shares = Array.from({ length: 4 }, (_, route) => {
+    const { observed } = runFixed(2 * (4 * seed + route), 1, 80, (second) => ({
+      ...server,
+      cpuMs: server.cpuMs * (second === 22 || second === 23 ? 4 : 1),
+      patienceMs: 10_000,
+      rate: capacity * (second < 20 ? 0.4 : 5),
+    }));
+    return observed.slice(30, 80).reduce((sum, each) => sum + each.served, 0) / 50 / capacity;
+  });
+  return { 'of the capacity': { value: Math.min(...shares), bound: 0.85 } };
+};
+
 /** Many tasks share a database that can serve half of a burst. */
 const behindDatabase: Case = (server, seed) => {
   const random = randomOf(seed);
@@ -199,6 +214,10 @@ export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
   'overload after an idle period': {
     run: afterIdle,
     servers: { small: { cpuMs: 200, isUniform: true } },
+  },
+  'overload with a stall': {
+    run: withStall,
+    servers: { 'one worker': { cpuMs: 80, isUniform: true, filesPerPage: 2 } },
   },
   'overload of a database': {
     run: behindDatabase,

@@ -13,6 +13,7 @@ const CHECKED = [
   ['overload beside WebSockets', 'one worker, no files'],
   ['overload beside long polls', 'shared CPU, few threads'],
   ['overload after an idle period', 'small'],
+  ['overload with a stall', 'one worker'],
   ['gradual overload', 'one worker'],
   ['burst', 'file server'],
   ['burst, slow start', 'one worker, no files'],
