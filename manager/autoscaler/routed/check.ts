@@ -17,8 +17,8 @@ export function check(known: State, step: Trial, s: Situation): State {
   const { before } = step;
   const trial = { ...step, hasRejected: step.hasRejected || windows.fast.rejected > 0 };
   const state = { ...known, trial };
-  // Rare misses and few responses need the long window, but a hang does not.
-  const usual = windows.stable.timed > 0 ? s.current : windows.stable;
+  // Rare misses and few responses need the long window, and so does a pause between requests. A hang does not.
+  const usual = windows.stable.timed > 0 || isMet(windows.stable, s) ? s.current : windows.stable;
   const longest = isTelling(windows.stable, s) ? usual : windows.long;
   const fresh = windowsSince(s, Math.max(trial.startedAtMs, state.changedAtMs));
   const window = fresh.findLast(({ lengthMs }) => lengthMs <= longest.lengthMs);

@@ -67,6 +67,7 @@ const REGRESSIONS = [
   [366852, 'pages that have become very slow do not count as long polls'],
   [370497, 'a proxy that has missed the surge sets a limit before requests time out'],
   [658197, 'the repeated trials of several proxies do not exceed the patience of clients'],
+  [373324, 'a pause between a few long polls does not show that a step has met the target'],
 ] as const;
 
 for (const [seed, title] of sample(REGRESSIONS, 3)) {
