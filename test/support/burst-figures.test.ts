@@ -29,7 +29,7 @@ test('a burst counts only the pages of its window', (t) => {
   const visits = [...early, pages(3, 22, 'served'), pages(1, 59, 'rejected'), files];
   t.deepEqual(valuesOf('burst-gunicorn', visits, { 5: 10, 50: 6 }), [37.5, 10, 4, 2.5]);
   t.deepEqual(valuesOf('burst-slow-php', visits, { 5: 4 }), [75, 4, 4, 1]);
-  t.is(valuesOf('burst-500ms', visits, { 5: 9, 125: 4, 170: 6 }).at(-1), 2);
+  t.is(valuesOf('burst-500ms', visits, { 5: 9, 185: 4, 230: 6 }).at(-1), 2);
 });
 
 test('an overload counts responses by their end, and the recovery by arrival', (t) => {
