@@ -33,11 +33,10 @@ export function outcomesOf(
   // HAProxy 3.0 also marks a response as broken if the client leaves. The faults exclude that case.
   const truncated = Math.min(broken, faults);
   // Older versions mark few bodies as broken. Their aborts also include resets that follow a complete response.
-  // They can count one abort twice, but each also has a response error or a broken body.
+  // They can count the abort of a dropped request twice, but not its response error.
+  const repeated = Math.max(0, added('taskAborts') - added('responseErrors') - truncated);
   const aborts =
-    version && isAtLeast(version, '3.0')
-      ? 0
-      : Math.min(added('taskAborts'), added('responseErrors') + truncated);
+    version && isAtLeast(version, '3.0') ? 0 : added('taskAborts') - Math.min(dropped, repeated);
   const failed = Math.max(dropped + truncated, aborts);
   const requests = responses + dropped;
   const errors =

@@ -48,6 +48,7 @@ test('outcomesOf() counts each failure once with HAProxy 2.6', (t) => {
     ['a reset in an upload', { unanswered: 1, taskAborts: 1, responseErrors: 1 }, 0],
     ['a reset that is counted twice', { unanswered: 1, taskAborts: 2, responseErrors: 1 }, 0],
     ['a body that is marked as broken', { taskAborts: 1 }, 1],
+    ['a body that stalls', { taskAborts: 1 }, 0],
     ['a broken body without a mark', { taskAborts: 1, responseErrors: 1 }, 0],
   ] as const) {
     const now = { ...ZERO, responses: 3, ...counters };
