@@ -16,7 +16,7 @@ const CONCURRENT_SEARCHES = 6;
 /** How long one search can take, from its own start. */
 const SEARCH_MS = 5_000;
 
-/** What the tasks of a service have written outside their mounts. `gaps` has the reasons why further files can exist. */
+/** The files that a service's tasks have written outside their mounts. `gaps` lists the reasons why the search may have missed some. */
 export type ServiceFiles = Readonly<{
   found: WrittenFiles;
   gaps: readonly string[];
