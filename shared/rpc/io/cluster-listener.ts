@@ -8,7 +8,7 @@ import { toPem } from '../../pki/pem.ts';
 import { holderOf, peerRefusal } from '../../pki/roles.ts';
 import { stallAwareClock } from '../../stall-aware-clock.ts';
 import type { Caller } from '../caller.ts';
-import { contextOptions } from './credentials.ts';
+import { clientContext, contextOptions } from './credentials.ts';
 import { HandshakeQueue } from './handshake-queue.ts';
 import { LinkClient } from './link-client.ts';
 
@@ -127,7 +127,7 @@ export function clusterLink(address: string, identity: IdentitySource): LinkClie
     const { host, port } = parseTarget(address);
     const own = identity.current();
     const socket = connect({
-      ...contextOptions(own),
+      secureContext: clientContext(own),
       host,
       port,
       ALPNProtocols: [LINK_PROTOCOL],

@@ -1,4 +1,4 @@
-import { createSecureContext, type PeerCertificate } from 'node:tls';
+import { createSecureContext, type PeerCertificate, type SecureContext } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { IdentitySource, TlsIdentity } from '../../pki/identity.ts';
 import { type CertificateRole, peerRefusal } from '../../pki/roles.ts';
@@ -41,7 +41,7 @@ export class ClusterChannelCredentials extends ChannelCredentials {
   #current(): ChannelCredentials {
     const identity = this.#identity.current();
     if (this.#cached?.from !== identity) {
-      const context = createSecureContext(contextOptions(identity));
+      const context = clientContext(identity);
       const { clusterId } = identity.holder;
       const checkServerIdentity = (_name: string, { subject }: PeerCertificate) => {
         const why = peerRefusal(subject, this.#wanted, clusterId);
@@ -54,6 +54,15 @@ export class ClusterChannelCredentials extends ChannelCredentials {
     }
     return this.#cached.credentials;
   }
+}
+
+const clientContexts = new WeakMap<TlsIdentity, SecureContext>();
+
+/** Returns the TLS context of a client. Connections share it, because parsing the keys takes as long as a handshake. */
+export function clientContext(identity: TlsIdentity): SecureContext {
+  const context = clientContexts.get(identity) ?? createSecureContext(contextOptions(identity));
+  clientContexts.set(identity, context);
+  return context;
 }
 
 /** Returns the TLS options that both clients and servers use. */

@@ -5,7 +5,7 @@ import type { IdentitySource } from '../../pki/identity.ts';
 import { holderOf } from '../../pki/roles.ts';
 import { TASKS_PROTOCOL } from '../tasks-protocol.ts';
 import { parseTarget } from './cluster-listener.ts';
-import { contextOptions } from './credentials.ts';
+import { clientContext } from './credentials.ts';
 
 /** The timeout is short because latency within a cluster is low. */
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -30,7 +30,7 @@ export async function connectToNode(
     throw unreachable(location, why);
   }
   const socket = connect({
-    ...contextOptions(identity),
+    secureContext: clientContext(identity),
     ...parseTarget(location.address),
     ALPNProtocols: [protocol, 'http/1.1'],
     checkServerIdentity: (_name, { subject }) => {

@@ -1,4 +1,4 @@
-import { createSecureContext, type PeerCertificate } from 'node:tls';
+import type { PeerCertificate } from 'node:tls';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { IdentitySource, TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
@@ -11,7 +11,7 @@ import {
   SIGNATURES,
   TICKET_HEADER,
 } from '../../../../shared/rpc/image-protocol.ts';
-import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import { clientContext } from '../../../../shared/rpc/io/credentials.ts';
 import {
   bodyOf,
   HttpClient,
@@ -167,8 +167,7 @@ export class PeerClient implements Peers {
         holderOf(subject)?.clusterId === identity.holder.clusterId
           ? undefined
           : new Error('the peer is not a node of this cluster');
-      const secureContext = createSecureContext(contextOptions(identity));
-      const tls = { secureContext, checkServerIdentity };
+      const tls = { secureContext: clientContext(identity), checkServerIdentity };
       this.#cached = { from: identity, http: new HttpClient({ tls, limits: LIMITS }) };
     }
     return this.#cached.http;

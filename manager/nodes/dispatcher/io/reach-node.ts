@@ -8,7 +8,7 @@ import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import { PROBE_BYTES } from '../../../../shared/model/network/overlay-probe.ts';
 import type { TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
-import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import { clientContext } from '../../../../shared/rpc/io/credentials.ts';
 import { stallAwareClock } from '../../../../shared/stall-aware-clock.ts';
 
 /** Allows for two lost SYN packets, which are retransmitted after 1 s and 3 s. */
@@ -31,7 +31,7 @@ export function reachesNode(
   }
   return new Promise((resolve) => {
     const socket = connect({
-      ...contextOptions(identity),
+      secureContext: clientContext(identity),
       host: address,
       port,
       checkServerIdentity: (_name, { subject }) =>

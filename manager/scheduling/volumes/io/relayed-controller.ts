@@ -20,7 +20,7 @@ import type { Node, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { peerAddress } from '../../../../shared/model/network/mesh.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { holderOf } from '../../../../shared/pki/roles.ts';
-import { contextOptions } from '../../../../shared/rpc/io/credentials.ts';
+import { clientContext } from '../../../../shared/rpc/io/credentials.ts';
 import { type ControllerCall, type CsiController, DriverError } from '../controller.ts';
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -163,7 +163,7 @@ async function relay(
   call.signal.throwIfAborted();
   const identity = deps.identity.current();
   const socket = connect({
-    ...contextOptions(identity),
+    secureContext: clientContext(identity),
     host,
     port,
     ALPNProtocols: [CSI_RELAY_PROTOCOL],
