@@ -1,3 +1,4 @@
+import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { sha256 } from '../io/digest.ts';
@@ -17,6 +18,8 @@ const STALLED_MS = 20_000;
  * its task later than this host.
  */
 const NOT_STARTED_MS = 5_000;
+/** How long the known holders can take to send a manifest before the managers' hosts are asked too. */
+const HOLDERS_FIRST_MS = 250;
 const RELOCATE_MS = 250;
 /** How long to wait for unreachable hosts that have the image to come back, so that the transfer can resume. */
 const UNREACHABLE_MS = 60_000;
@@ -85,7 +88,7 @@ export class ClusterSource implements ImageSource {
     const { finder } = neighbours;
     const knownHolders = [...holders, ...(finder?.known(digest) ?? [])];
     const found =
-      (await this.#document(digest, [...knownHolders, ...managers], signal)) ??
+      (await this.#fromKnownHosts(knownHolders, managers, signal)) ??
       (puller === '' ? undefined : await this.#afterPuller(puller, signal));
     if (found !== undefined) return found;
     try {
@@ -102,6 +105,19 @@ export class ClusterSource implements ImageSource {
       const unreachable = knownHolders.filter((holder) => this.#unreachable.has(holder));
       throw unreachable.length === 0 ? noPeerError(error) : unreachableError(unreachable, error);
     }
+  }
+
+  /** Returns the image's manifest. The managers' hosts often lack it, and each request costs both hosts a TLS handshake. */
+  async #fromKnownHosts(
+    holders: readonly string[],
+    managers: readonly string[],
+    signal: AbortSignal,
+  ): Promise<FetchedManifest | undefined> {
+    const { clock, digest } = this.#deps;
+    const ofHolders = this.#document(digest, holders, signal);
+    const found = (await within(clock, HOLDERS_FIRST_MS, ofHolders)) ? await ofHolders : undefined;
+    const others = managers.filter((manager) => !holders.includes(manager));
+    return found ?? firstFound([ofHolders, this.#document(digest, others, signal)]);
   }
 
   async manifest(digest: string, signal: AbortSignal): Promise<FetchedManifest> {

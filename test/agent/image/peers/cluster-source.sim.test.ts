@@ -79,6 +79,9 @@ class Host implements SharedImages {
   readonly #desk: PeerRequestHandler;
   finder: Finder | undefined;
   isUp = true;
+  /** How long the host takes to respond, in addition to the network's latency. */
+  delayMs = 0;
+  requests = 0;
 
   constructor(world: World, index: number) {
     this.#world = world;
@@ -122,7 +125,8 @@ class Host implements SharedImages {
   }
 
   async answer(from: Host, question: PeerRequest, signal: AbortSignal) {
-    await sleep(this.#world.clock, randomInt(this.#world.random, 1, 10));
+    this.requests += 1;
+    await sleep(this.#world.clock, this.delayMs + randomInt(this.#world.random, 1, 10));
     if (!this.isUp) throw new ShoalError('unavailable', 'no connection');
     return this.#desk.handle(question, { image: IMAGE, address: from.address }, signal);
   }
@@ -307,6 +311,27 @@ test('a manager searches for an image without known holders, and reports if no n
   await world.run([worker.get(located)]);
   t.true(worker.isWhole);
 });
+
+for (const [holderIs, asksManager] of [
+  ['responsive', false],
+  ['down', true],
+  ['hanging', true],
+] as const) {
+  test(`a host ${asksManager ? 'asks' : 'does not ask'} the managers' hosts if the holder is ${holderIs}`, async (t) => {
+    const world = new World(1, 3);
+    const [holder, manager, host] = world.hosts as [Host, Host, Host];
+    holder.own();
+    manager.own();
+    holder.isUp = holderIs !== 'down';
+    holder.delayMs = holderIs === 'hanging' ? 60_000 : 0;
+    const startMs = world.clock.monotonicMs();
+    const located = { holders: [holder.address], managers: [manager.address], puller: '' };
+    await world.run([host.get(located)]);
+    t.true(host.isWhole);
+    t.is(manager.requests > 0, asksManager);
+    t.true(world.clock.monotonicMs() - startMs < 2_000);
+  });
+}
 
 for (const [locateMs, isInRegistry, isWhole, withinMs] of [
   [10_000, true, true, 5_000],
