@@ -78,13 +78,11 @@ export class DisposableImages {
     if (digests.length === 0) return;
     await this.#lock
       .run(async () => {
-        const { named, contents } = await names.read();
-        for (const { name, targetDigest, pulled, disposal } of named) {
-          const target = contents.get(targetDigest)?.target;
-          if (!target || !digests.includes(targetDigest)) continue;
+        const { named } = await names.read();
+        const own = named.filter(({ targetDigest }) => digests.includes(targetDigest));
+        for (const { targetDigest } of own)
           this.#unneededSinceMs.set(targetDigest, clock.monotonicMs() + LISTING_DELAY_MS);
-          if (disposal === 'pending') await names.set(name, target, labelsOf(pulled, 'deployed'));
-        }
+        await this.#markDeployed(own.filter(({ disposal }) => disposal === 'pending'));
       })
       .catch((error: unknown) =>
         log.warn('failed to mark the images of a deployment', { error: messageOf(error) }),
@@ -115,16 +113,13 @@ export class DisposableImages {
     const { names, holds, clock } = this.#deps;
     return holds.whileCurrent(() =>
       this.#lock.run(async () => {
-        const { named, contents } = await names.read();
+        const { named } = await names.read();
         const nowMs = clock.monotonicMs();
         const facts = { nowMs, confirmedAtMs, isDiskLow: this.#isDiskLow };
         const plan = planDisposal(named, reported, this.#unneededSinceMs, facts);
         this.#isDiskLow = false;
         this.#unneededSinceMs = new Map(plan.unneededSinceMs);
-        for (const each of plan.deployed) {
-          const target = contents.get(each.targetDigest)?.target;
-          if (target) await names.set(each.name, target, labelsOf(each.pulled, 'deployed'));
-        }
+        await this.#markDeployed(plan.deployed);
         let { nextAtMs } = plan;
         const isUsed = plan.due.length > 0 ? await localUses() : () => true;
         for (const image of plan.due) {
@@ -139,6 +134,11 @@ export class DisposableImages {
         return nextAtMs;
       }),
     );
+  }
+
+  #markDeployed(named: readonly NamedImage[]): Promise<void> {
+    const labels = named.map(({ name, pulled }) => [name, labelsOf(pulled, 'deployed')] as const);
+    return this.#deps.names.relabel(new Map(labels));
   }
 
   async #reuse(wanted: ContentName): Promise<Descriptor | undefined> {

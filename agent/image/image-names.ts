@@ -72,6 +72,16 @@ export class ImageNames {
     this.changed();
   }
 
+  /** Replaces the labels of existing names. */
+  async relabel(labels: ReadonlyMap<string, Readonly<Record<string, string>>>): Promise<void> {
+    if (labels.size === 0) return;
+    try {
+      for (const [name, own] of labels) await this.#store.setLabels(name, own);
+    } finally {
+      this.changed();
+    }
+  }
+
   /**
    * Removes the placeholder name that protected an untagged image from garbage collection, now that the image has a
    * real name.

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { KeyedLock } from '../../../shared/async/keyed-lock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { DiffService } from '../../../shared/gen/containerd/diff.ts';
-import { type ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
+import { ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
 import {
   isOutsideError,
@@ -122,6 +122,17 @@ export class ImageStore {
       if (!isShoalError(error, 'already-exists')) throw error;
       const updateMask = { paths: ['target', 'labels'] };
       await this.#client.call(ImagesService.update, { image, updateMask }, { lease });
+    }
+  }
+
+  /** Replaces the labels of a name, unless it has been removed. */
+  async setLabels(name: string, labels: Readonly<Record<string, string>>): Promise<void> {
+    // containerd reads the target even if the update does not include it.
+    const image = ImageRecord.fromPartial({ name, labels: { ...labels }, target: {} });
+    try {
+      await this.#client.call(ImagesService.update, { image, updateMask: { paths: ['labels'] } });
+    } catch (error) {
+      if (!isShoalError(error, 'not-found')) throw error;
     }
   }
 

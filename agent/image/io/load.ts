@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { LOCAL_MANIFEST_LABEL } from '../../../shared/labels/names.ts';
 import {
@@ -112,7 +113,8 @@ async function loadLayout(
     let target = descriptor;
     if (readable !== manifest) target = await storeManifest(readable, store, options);
     else {
-      await finish(manifest, chosen.digest, store, options);
+      await unpackLayers(manifest, store, options);
+      await content.label(chosen.digest, manifestLabels(manifest));
       if (isIndexDocument(document)) {
         await keepOtherPlatforms(document, files, content);
         await content.label(descriptor.digest, indexLabels(document));
@@ -271,9 +273,12 @@ export async function storeManifest(
   options: Options,
 ): Promise<Descriptor> {
   const { bytes, digest } = manifestDocument(manifest);
-  await store.content.writeBytes(bytes, { lease: options.lease, digest });
-  await finish(manifest, digest, store, options);
-  await store.content.label(digest, { [LOCAL_MANIFEST_LABEL]: 'true' });
+  await finishAll([
+    store.content.writeBytes(bytes, { lease: options.lease, digest }),
+    unpackLayers(manifest, store, options),
+  ]);
+  const labels = { ...manifestLabels(manifest), [LOCAL_MANIFEST_LABEL]: 'true' };
+  await store.content.label(digest, labels);
   return { mediaType: OCI_MANIFEST, digest, size: bytes.length };
 }
 
@@ -298,9 +303,9 @@ export function indexDocument(index: Index): {
   return { bytes, digest: sha256(bytes) };
 }
 
-async function finish(
+/** Unpacks the layers of a manifest, and makes its configuration keep their snapshots. */
+async function unpackLayers(
   manifest: Manifest,
-  digest: string,
   store: ArchiveStore,
   { lease, signal, repairs }: Options,
 ): Promise<void> {
@@ -310,7 +315,6 @@ async function finish(
   await store.unpack(manifest, diffIds, lease, signal);
   const chain = chainIds(diffIds);
   await content.label(manifest.config.digest, configLabels(store.snapshotter, chain.at(-1) ?? ''));
-  await content.label(digest, manifestLabels(manifest));
 }
 
 function invalid(message: string): ShoalError {
