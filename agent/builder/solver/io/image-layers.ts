@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { finishAll } from '../../../../shared/async/finish-all.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { DiffService } from '../../../../shared/gen/containerd/diff.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
@@ -60,7 +61,7 @@ export class ImageLayers {
     below: string,
     signal: AbortSignal,
   ): Promise<Readonly<{ layer: Layer; name: string }>> {
-    const layer = await this.#layerOf(draft.folders[0] ?? '', signal);
+    const [layer] = await finishAll([this.#layerOf(draft.folders[0] ?? '', signal), draft.sync()]);
     const name = chainId(below, layer);
     // Add the snapshot to the builder's lease, because it may already exist as part of an image.
     await this.#snapshots.hold(name);

@@ -7,6 +7,8 @@ import { type Draft, toolMount, viewOf } from './snapshots.ts';
 /** The source of a copy, which is either a host directory or the overlay directories of a snapshot. */
 export type Root = Readonly<{ folder: string }> | Readonly<{ layers: readonly string[] }>;
 
+type Target = Pick<Draft, 'mounts'>;
+
 /** Selects the files to copy. The patterns use Dockerfile syntax. */
 export type FileSelection = Readonly<{
   patterns: readonly string[];
@@ -66,7 +68,7 @@ export class LayerFiles {
   async copy(
     root: Root,
     choice: FileSelection,
-    draft: Draft,
+    draft: Target,
     options: CopyOptions,
     signal: AbortSignal,
     whileRunning?: () => Promise<unknown>,
@@ -81,7 +83,7 @@ export class LayerFiles {
 
   /** Creates a directory and any missing parents. `owner` is `UID:GID`. */
   async makeDirectory(
-    draft: Draft,
+    draft: Target,
     path: string,
     owner: string,
     signal: AbortSignal,
@@ -95,7 +97,7 @@ export class LayerFiles {
   /** Extracts an uncompressed archive. `owner` is `UID:GID`, or '' to keep the owners in the archive. */
   async unpack(
     tar: AsyncIterable<Uint8Array>,
-    draft: Draft,
+    draft: Target,
     options: Readonly<{ target: string; owner: string }>,
     signal: AbortSignal,
   ): Promise<void> {
@@ -128,7 +130,7 @@ export class LayerFiles {
     return { mounts: toolMount(viewOf(root.layers), this.#source), path: this.#source };
   }
 
-  #into({ mounts }: Draft): readonly string[] {
+  #into({ mounts }: Target): readonly string[] {
     return mounts.flatMap((mount) => toolMount(mount, this.#target));
   }
 }

@@ -21,6 +21,8 @@ export type Draft = Readonly<{
   mounts: readonly Mount[];
   /** The snapshot's overlay directories on the host, with the writable upper directory first. */
   folders: readonly string[];
+  /** Writes the files to disk, so they must be complete. Further calls do nothing. */
+  sync(): Promise<void>;
 }>;
 
 /** Manages the builder's snapshots. A snapshot is kept until it is released, even across restarts. */
@@ -48,7 +50,7 @@ export class BuildSnapshots {
     let name: string | undefined;
     try {
       name = await fill(draft);
-      await syncLayer(draft.folders[0]);
+      await draft.sync();
     } catch (error) {
       await this.#discard(draft.key);
       throw error;
@@ -65,7 +67,9 @@ export class BuildSnapshots {
       { snapshotter, key, parent, labels: {} },
       { lease: LEASE },
     );
-    return { key, mounts, folders: layerDirectories(mounts) };
+    const folders = layerDirectories(mounts);
+    let synced: Promise<void> | undefined;
+    return { key, mounts, folders, sync: () => (synced ??= syncLayer(folders[0])) };
   }
 
   /**

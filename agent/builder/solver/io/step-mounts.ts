@@ -77,7 +77,7 @@ export class StepMounter {
       case 'cache': {
         const fill = async (directory: string) => {
           if (mount.from === undefined) return;
-          const draft = { key: '', folders: [directory], mounts: [writable(directory)] };
+          const draft = { mounts: [writable(directory)] };
           const choice = { patterns: [mount.source], keepParents: false, ignore: [], exclude: [] };
           const options = { target: '/', owner: '', mode: '' };
           const root = await rootOf(mount.from, mount.source);
