@@ -20,7 +20,9 @@ const NLMSG_ERROR = 2;
 export function errnoOf(reply: Uint8Array): number {
   if (reply.length < HEADER_BYTES + 4) return 0;
   const view = new DataView(reply.buffer, reply.byteOffset, reply.byteLength);
-  return view.getUint16(4, true) === NLMSG_ERROR ? view.getInt32(HEADER_BYTES, true) : 0;
+  // A dump that cannot start, as for a missing kernel module, ends with its errno.
+  const hasErrno = [NLMSG_ERROR, NLMSG_DONE].includes(view.getUint16(4, true));
+  return hasErrno ? Math.min(0, view.getInt32(HEADER_BYTES, true)) : 0;
 }
 
 /** Returns the bodies of the messages of one type in a datagram of a dump, and whether the dump is complete. */

@@ -21,14 +21,20 @@ const MESSAGE = { list: 20, destroy: 21 };
  * FIN is left alone, because its process can still read the rest of the data.
  */
 const WAITING_STATES = (1 << 1) | (1 << 2) | (1 << 4) | (1 << 5);
+const LISTENING_STATES = 1 << 10;
 const ID_AT = 4;
 const ID_BYTES = 48;
 const MAPPED_PREFIX = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
 /** Returns a request that lists the sockets that wait for their peer. */
-export function listRequest(version: 4 | 6): Uint8Array {
+export function listRequest(version: 4 | 6, states = WAITING_STATES): Uint8Array {
   const anyId = new Array<number>(ID_BYTES).fill(0);
-  return Uint8Array.from(request(MESSAGE.list, NLM_F_DUMP, ADDRESS_FAMILY[version], anyId));
+  return Uint8Array.from(request(MESSAGE.list, NLM_F_DUMP, ADDRESS_FAMILY[version], states, anyId));
+}
+
+/** Returns a request that lists the listening sockets. */
+export function listenersRequest(version: 4 | 6): Uint8Array {
+  return listRequest(version, LISTENING_STATES);
 }
 
 /**
@@ -36,17 +42,17 @@ export function listRequest(version: 4 | 6): Uint8Array {
  * Without that, the kernel would destroy the port's listener if the connection had closed in the meantime.
  */
 export function destroyRequest({ family, id }: TcpSocket): Bytes {
-  return request(MESSAGE.destroy, 0, family, id);
+  return request(MESSAGE.destroy, 0, family, WAITING_STATES, id);
 }
 
-/** Parses one datagram of the reply to `listRequest`. */
+/** Parses one datagram of the reply to `listRequest` or `listenersRequest`. */
 export function parseSockets(bytes: Uint8Array): { items: TcpSocket[]; isDone: boolean } {
   const { bodies, isDone } = dumpedMessages(bytes, MESSAGE.list);
   return { items: bodies.filter(({ length }) => length >= ID_AT + ID_BYTES).map(socketOf), isDone };
 }
 
-function request(type: number, flags: number, family: number, id: Bytes): Bytes {
-  return message(type, flags, [family, TCP, 0, 0, ...littleEndian(WAITING_STATES, 4), ...id]);
+function request(type: number, flags: number, family: number, states: number, id: Bytes): Bytes {
+  return message(type, flags, [family, TCP, 0, 0, ...littleEndian(states, 4), ...id]);
 }
 
 function socketOf(body: Uint8Array): TcpSocket {

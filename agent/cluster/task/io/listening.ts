@@ -1,7 +1,14 @@
 import { open } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { socketCounts } from '../../../../shared/io/listening-ports.ts';
-import { openPorts, type PendingInput, pendingInputOf, type ReadPorts } from '../listening.ts';
+import { tcpListeners } from '../../../network/kernel/io/tcp-listeners.ts';
+import {
+  openPorts,
+  type PendingInput,
+  type PortScope,
+  pendingInputOf,
+  type ReadPorts,
+} from '../listening.ts';
 
 const TCP_TABLES = ['tcp', 'tcp6'] as const;
 const TABLES = [...TCP_TABLES, 'udp', 'udp6'] as const;
@@ -12,17 +19,12 @@ const READ_BYTES = 16_384;
 const LAST_READ_BYTES = 2_048;
 
 type Table = (typeof TABLES)[number];
-type Listing = Readonly<{
-  count: number | undefined;
-  atMs: number;
-  reachable: readonly string[];
-  loopback: readonly string[];
-}>;
+type Ports = Readonly<Record<PortScope, readonly string[]>>;
+type Listing = Ports & Readonly<{ count: number | undefined; atMs: number }>;
 
-/**
- * Returns a reader for the ports of a process, which lists only the tables whose number of sockets has changed. To list
- * a TCP table, the kernel scans a hash table that all namespaces share. That takes 5 ms, and counting takes 0.1 ms.
- */
+const NO_PORTS: Ports = { reachable: [], loopback: [] };
+
+/** Returns a reader for the ports of a process. It lists only the tables whose number of sockets has changed, because counting is much faster. */
 export function portReader(pid: number, clock: Pick<Clock, 'monotonicMs'>): ReadPorts {
   const listings = new Map<Table, Listing>();
   return async (scope = 'reachable', maxAgeMs = MAX_AGE_MS) => {
@@ -31,16 +33,25 @@ export function portReader(pid: number, clock: Pick<Clock, 'monotonicMs'>): Read
       const [count, known, atMs] = [counts.get(table), listings.get(table), clock.monotonicMs()];
       const isCurrent = known && known.count === count && atMs - known.atMs < maxAgeMs;
       if (isCurrent && count !== undefined) continue;
-      const protocol = table.startsWith('tcp') ? 'tcp' : 'udp';
-      const text = count === 0 ? '' : await read(pid, table);
-      const [reachable, loopback] = [
-        openPorts(text, protocol),
-        openPorts(text, protocol, 'loopback'),
-      ];
-      listings.set(table, { count, atMs, reachable, loopback });
+      listings.set(table, { count, atMs, ...(count === 0 ? NO_PORTS : await portsIn(pid, table)) });
     }
     return new Set([...listings.values()].flatMap((listing) => listing[scope]));
   };
+}
+
+async function portsIn(pid: number, table: Table): Promise<Ports> {
+  const protocol = table.startsWith('tcp') ? 'tcp' : 'udp';
+  // After an error, such as a missing kernel module, /proc has the same ports.
+  const listeners =
+    protocol === 'tcp' &&
+    (await tcpListeners(`/proc/${pid}/ns/net`, table === 'tcp' ? 4 : 6).catch(() => undefined));
+  if (listeners) {
+    const portsOf = (wanted: boolean) =>
+      listeners.flatMap(({ port, isLoopback }) => (isLoopback === wanted ? `${port}/tcp` : []));
+    return { reachable: portsOf(false), loopback: portsOf(true) };
+  }
+  const text = await read(pid, table);
+  return { reachable: openPorts(text, protocol), loopback: openPorts(text, protocol, 'loopback') };
 }
 
 export async function pendingInput(pid: number, proxyAddress: string): Promise<PendingInput> {

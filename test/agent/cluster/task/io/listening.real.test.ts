@@ -2,6 +2,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test from 'ava';
 import { pendingInput, portReader } from '../../../../../agent/cluster/task/io/listening.ts';
+import { dump } from '../../../../../agent/network/kernel/io/netlink-socket.ts';
+import { HEADER_BYTES } from '../../../../../agent/network/kernel/netlink.ts';
+import { listenersRequest, parseSockets } from '../../../../../agent/network/kernel/tcp-sockets.ts';
 import { ManualClock } from '../../../../support/manual-clock.ts';
 import { suspend } from '../../../../support/suspend.ts';
 
@@ -23,6 +26,28 @@ for (const [socket, bind, expected] of [
     t.deepEqual(await portReader(child.pid ?? 0, new ManualClock())(), set(expected));
   });
 }
+
+test('portReader() separates loopback addresses, and ignores connections', async (t) => {
+  const addresses = ['127.0.0.1', '127.8.0.1', '::1', '::ffff:127.0.0.1', '10.0.0.1', '::'];
+  const code = `const net = require('net');
+    const listen = (address, index) => new Promise((ready) => net.createServer().listen(index + 1, address, ready));
+    Promise.all(${JSON.stringify(addresses)}.map(listen)).then(() => net.connect(5, '10.0.0.1', () => console.log('ready')));`;
+  const setUp = 'ip link set lo up; ip address add 10.0.0.1/32 dev lo; exec "$0" -e "$1"';
+  const child = spawn('unshare', ['--net', 'sh', '-c', setUp, process.execPath, code]);
+  t.teardown(() => child.kill('SIGKILL'));
+  await once(child.stdout, 'data');
+  const readPorts = portReader(child.pid ?? 0, new ManualClock());
+  t.deepEqual([...(await readPorts())].sort(), ['5/tcp', '6/tcp']);
+  t.deepEqual([...(await readPorts('loopback'))].sort(), ['1/tcp', '2/tcp', '3/tcp', '4/tcp']);
+});
+
+test('a dump that the kernel has no module for fails instead of being empty', async (t) => {
+  const request = listenersRequest(4);
+  // The second byte of the body is the protocol, and this one is reserved for experiments.
+  request[HEADER_BYTES + 1] = 253;
+  const sockets = Array.fromAsync(dump('/proc/self/ns/net', 'sock-diag', request, parseSockets));
+  await t.throwsAsync(sockets, { message: /no such file/i });
+});
 
 test('portReader() reads a table of several pages completely', async (t) => {
   const ports = Array.from({ length: 300 }, (_, index) => index + 1);
