@@ -1,4 +1,4 @@
-import type { Changes } from './diff.ts';
+import type { Changes, StaleFlow } from './diff.ts';
 import type { ManagedLinks } from './firewalls.ts';
 import type { NamespaceState } from './state.ts';
 import type { TableShape } from './tables.ts';
@@ -53,10 +53,12 @@ export interface Kernel {
    */
   configureContainers(containers: readonly ContainerScript[]): Promise<(string | undefined)[]>;
   /**
-   * Applies `changes` to a namespace, except for `changes.createLinks`. If this throws, the state of the namespace is
-   * unknown.
+   * Applies `changes` to a namespace, except for `changes.createLinks` and `changes.cut`. If this throws, the state of
+   * the namespace is unknown.
    */
   apply(namespace: Namespace, changes: Changes, transactions: readonly string[]): Promise<void>;
+  /** Deletes the conntrack entries of UDP flows. A failure is only logged, because the entries time out. */
+  cutFlows(namespace: Namespace, flows: readonly StaleFlow[]): Promise<void>;
   /**
    * Removes Shoal's nftables table, links and addresses from the host's namespace, and everything that
    * `allowInFirewalls` added to other firewalls.

@@ -348,6 +348,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#verify?.cancel();
     this.#verify = undefined;
     await this.#rounds.stop();
+    await this.#namespaces.cutFlows();
     for (const { reject } of this.#afterRound.splice(0)) reject(reason);
     for (const entry of this.#tasks.all()) {
       this.#tasks.delete(entry.task.taskId);
@@ -413,7 +414,14 @@ export class NetworkController implements DataPlane, TrafficMeter {
     await this.#removeDetached(leaving);
     await this.#deps.onNames(this.#view, this.#tasks.attached(), diff);
     this.#attacher.resolveWaiters(good, fault);
-    for (const { resolve } of waiting) resolve();
+    const revision = good ? view?.revision : undefined;
+    // The next round need not wait for this scan of the whole conntrack table, but the stop of a backend does.
+    void this.#namespaces.cutFlows().then(() => {
+      for (const { resolve } of waiting) resolve();
+      if (revision === undefined || revision === this.#appliedRevision) return;
+      this.#appliedRevision = revision;
+      for (const listener of this.#listeners) listener(revision);
+    });
     if (!good) {
       this.#failedRounds += 1;
       this.#requestRound(doubledMs(this.#failedRounds, RETRY));
@@ -422,10 +430,6 @@ export class NetworkController implements DataPlane, TrafficMeter {
     this.#failedRounds = 0;
     this.#mesh.current?.applied();
     if (this.#namespaces.isChecking) this.#requestRound(COALESCE_MS);
-    if (view !== undefined && view.revision !== this.#appliedRevision) {
-      this.#appliedRevision = view.revision;
-      for (const listener of this.#listeners) listener(view.revision);
-    }
   }
 
   /** Applies the queued changes to the view, which then stays unchanged until the next round. */

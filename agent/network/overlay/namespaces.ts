@@ -1,8 +1,9 @@
 import { finishAll } from '../../../shared/async/finish-all.ts';
+import { SyncBatches } from '../../../shared/async/sync-batches.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { diff, isEmpty, missingLinks, withoutLinks } from '../kernel/diff.ts';
+import { diff, isEmpty, missingLinks, type StaleFlow, withoutLinks } from '../kernel/diff.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import { createGatewayCommand, createVxlanCommand, tableTransactions } from '../kernel/render.ts';
@@ -80,6 +81,9 @@ export class Namespaces {
   readonly #host: CachedNamespace<HostInputs> = { state: undefined, plan: undefined };
   /** Ids of the networks that the current periodic check has not reached yet. */
   readonly #unchecked = new Set<string>();
+  /** The flows that `cutFlows` has yet to end, by namespace. */
+  readonly #staleFlows = new Map<string | undefined, readonly StaleFlow[]>();
+  readonly #cuts = new SyncBatches();
   #lastError = 'failed to read a network namespace';
 
   constructor(kernel: Kernel, log: Log) {
@@ -248,11 +252,22 @@ export class Namespaces {
     return converting.size === 0 ? good : applyNetworks(new Set());
   }
 
+  /** Ends the UDP flows to the backends that `apply` has removed so far. Calls resolve in order, and never reject. */
+  cutFlows(): Promise<void> {
+    return this.#cuts.run('', () => {
+      const pending = [...this.#staleFlows];
+      this.#staleFlows.clear();
+      return inParallel(pending, ([name, flows]) => this.#kernel.cutFlows(name, flows));
+    });
+  }
+
   /**
    * Removes network namespaces. Their devices are deleted first, because the kernel destroys a namespace
    * asynchronously.
    */
   async remove(names: readonly string[]): Promise<void> {
+    if (names.length === 0) return;
+    await this.cutFlows();
     await inParallel(names, async (name) => {
       await this.#kernel.removeLinks(name, [VXLAN_LINK, GATEWAY_LINK]).catch((error: unknown) => {
         this.#log.warn('failed to remove the interfaces of a network', {
@@ -261,7 +276,7 @@ export class Namespaces {
         });
       });
     });
-    if (names.length > 0) await this.#kernel.removeNamespaces(names);
+    await this.#kernel.removeNamespaces(names);
   }
 
   async removeHost(): Promise<void> {
@@ -465,6 +480,8 @@ export class Namespaces {
           const { table6 } = changes;
           transactions.push(...tableTransactions(shape6, result.table6, table6, revision));
         }
+        if (changes.cut.length > 0)
+          this.#staleFlows.set(name, [...(this.#staleFlows.get(name) ?? []), ...changes.cut]);
         await this.#kernel.apply(name, changes, transactions);
       }
       space.state = result;

@@ -108,8 +108,9 @@ export class LinuxBridgeKernel implements BridgeKernel {
     }
   }
 
-  applyTable(transactions: readonly string[], stranded: readonly StaleFlow[]): Promise<void> {
-    return this.#kernel.apply(undefined, { ...NO_CHANGES, cut: stranded }, transactions);
+  async applyTable(transactions: readonly string[], stranded: readonly StaleFlow[]): Promise<void> {
+    await this.#kernel.apply(undefined, NO_CHANGES, transactions);
+    await this.#kernel.cutFlows(undefined, stranded);
   }
 
   async allowInFirewalls(bridges: readonly string[]): Promise<readonly string[]> {

@@ -245,7 +245,6 @@ export class LinuxKernel implements Kernel {
       });
     }
     for (const transaction of transactions) await nft.apply(transaction);
-    await this.#deleteFlows(namespace, changes.cut);
     await this.#pin(pinned);
     await this.#runIp(namespace, changes.after, 'network-object-missing');
   }
@@ -337,8 +336,7 @@ export class LinuxKernel implements Kernel {
     ]);
   }
 
-  /** A failure is only logged, because the rules are in place, and the entries time out. */
-  async #deleteFlows(namespace: Namespace, flows: readonly StaleFlow[]): Promise<void> {
+  async cutFlows(namespace: Namespace, flows: readonly StaleFlow[]): Promise<void> {
     const path = namespace === undefined ? HOST_NETNS : `${NETNS_DIR}/${namespace}`;
     await deleteUdpFlows(path, flows).catch((error: unknown) =>
       this.#log.warn(

@@ -149,6 +149,37 @@ test('the ingress VIP of a service with routes has backends only while it publis
   t.deepEqual(await apply(4, [], 1), { hasBackends: false, cuts: ['cut 10.0.1.2 10.0.1.11'] });
 });
 
+test('the end of UDP flows delays the report of a revision, but no attachment', async (t) => {
+  const { plane, kernel, run } = await make();
+  const setBackends = async (revision: number, count: number) => {
+    const base = plain(revision);
+    const services = base.services.map((one) => ({ ...one, tasks: one.tasks.slice(0, count) }));
+    plane.setView(view({ ...base, services }));
+    await run();
+  };
+  const attach = async (id: string, address: string) => {
+    const attached = plane.attach(task(id, address), SIGNAL);
+    await run();
+    await attached;
+  };
+  await setBackends(1, 2);
+  await attach('web1', '10.0.1.11');
+  const scan = Promise.withResolvers<void>();
+  const cut: string[] = [];
+  kernel.cutFlows = async (_, flows) => {
+    await scan.promise;
+    cut.push(...flows.map(({ backend }) => backend));
+  };
+  await setBackends(2, 1);
+  await attach('web3', '10.0.1.13');
+  await setBackends(3, 0);
+  t.is(plane.appliedRevision, 1);
+  scan.resolve();
+  await run();
+  t.is(plane.appliedRevision, 3);
+  t.deepEqual(cut, ['10.0.1.12', '10.0.1.11']);
+});
+
 const isolated = (taskId: string): LocalTask => ({ ...task(taskId, ''), attachments: [] });
 
 test("a task without a network avoids the host's routes, or at least its DNS servers", async (t) => {

@@ -354,8 +354,11 @@ export class ModelKernel implements Kernel {
     for (const line of changes.before) space.ip(line);
     for (const line of changes.forwarding) space.bridge(line);
     for (const transaction of transactions) space.nft(transaction);
-    for (const { key, backend } of changes.cut) this.#note(`cut ${key} ${backend}`);
     for (const line of changes.after) space.ip(line);
+  }
+
+  async cutFlows(_name: Namespace, flows: Changes['cut']): Promise<void> {
+    for (const { key, backend } of flows) this.#note(`cut ${key} ${backend}`);
   }
 
   async removeHost(): Promise<void> {
