@@ -1,14 +1,14 @@
 // Chooses a task for a probe, and has a node send the requests. A proxy's node sends those of a route. The task's own
 // node sends those of a published port, because a cluster without routes has no proxy.
 import type { Clock } from '../../../shared/clock.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
-import type {
-  Node,
+import {
+  type Node,
   PortConfig,
-  Service,
-  Task,
-  Visit,
+  type Service,
+  type Task,
+  type Visit,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -101,6 +101,21 @@ export async function probeTarget(
   return undefined;
 }
 
+/** Reports whether a task responds to HTTP on a port. Throws if its node cannot send the request. */
+export async function respondsOn(
+  deps: Omit<ProbeDeps, 'log'>,
+  task: Task,
+  targetPort: number,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const port = PortConfig.fromPartial({ targetPort, publishedPort: targetPort });
+  const plan = portPlan(deps.store, task, port, { path: '/' });
+  const [node] = plan?.nodes ?? [];
+  if (!plan || !node) throw new ShoalError('unimplemented', 'its node cannot send a probe');
+  const request = { path: '/', cookie: '', timeoutMs: plan.timeoutMs };
+  return (await send(deps, node, plan, request, signal)).status !== 0;
+}
+
 function routePlan(view: ReadView, task: Task, route: HttpRoute, path: string): Plan | undefined {
   const address = addressOf(
     task.networks.find((one) => isIngress(view.get('network', one.networkId))),
@@ -139,7 +154,7 @@ function portPlan(
   view: ReadView,
   task: Task,
   port: PortConfig,
-  { path, isHttp }: Target,
+  { path, isHttp }: Pick<Target, 'path' | 'isHttp'>,
 ): Plan | undefined {
   const node = view.get('node', task.nodeId);
   const containerId = task.status?.container?.containerId;
@@ -188,7 +203,7 @@ function proxiesOf(view: ReadView): Node[] {
 }
 
 async function send(
-  { clock, getFromNode }: ProbeDeps,
+  { clock, getFromNode }: Pick<ProbeDeps, 'clock' | 'getFromNode'>,
   node: Node,
   { probe, containerId }: Plan,
   { path, cookie, timeoutMs }: Readonly<{ path: string; cookie: string; timeoutMs: number }>,

@@ -2,7 +2,12 @@
 // target, so the proxies use the routes in their labels until they are replaced.
 
 import type { HttpRoute, PreviousTarget } from '../../../shared/gen/shoal/v1/ingress.ts';
-import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Service,
+  type ServiceSpec,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { HTTP_PREFIX } from '../../../shared/labels/names.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
@@ -36,6 +41,13 @@ export function previousTargetsOf(service: Service, tasks: Iterable<Task>): Prev
 /** Reports whether a task has routes, but its labels lack the port or protocol of one of the service's routes. */
 export function hasOtherTargets(task: Task, service: Service): boolean {
   return differencesOf(routesOfSpec(service.spec), task).length > 0;
+}
+
+/** Returns the earlier and the new port of each route of `spec` for which the task's labels have another port. */
+export function movedRoutePorts(task: Task, spec: ServiceSpec): (readonly [number, number])[] {
+  return differencesOf(routesOfSpec(spec), task).flatMap(([{ port }, own]) =>
+    own === undefined || own.port === port ? [] : [[own.port, port] as const],
+  );
 }
 
 /** Returns `labels` with the route labels of `source`. */

@@ -17,6 +17,7 @@ import { dataRefusals, entriesOf } from './deployment.ts';
 import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
 import { protectsGroups } from './group-renames.ts';
 import { historyOf } from './history.ts';
+import { checkMovedPorts } from './moved-ports.ts';
 import { type Entry, refusalText } from './plan.ts';
 import {
   factsFor,
@@ -76,18 +77,20 @@ export async function checkDeployment(
   const leftOver = leftOverAmong(readable, watched);
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
   const specs = allowed.flatMap(({ action, spec }) => (action === 'keep' ? [] : spec));
-  const [states, deleted, removed] = await Promise.all([
+  const [states, deleted, removed, ports] = await Promise.all([
     storageStates(deps, sources, signal),
     deletedCopies(deps, specs, signal),
     removedVolumes(deps, caller, request.keepData ? [] : specs, signal),
+    checkMovedPorts(deps, request.allowDowntime ? [] : allowed, signal),
   ]);
-  warnings.push(...removedVolumeWarnings(removed));
+  warnings.push(...removedVolumeWarnings(removed), ...ports.warnings);
   const storage = withoutRetiredData(store, entries, states);
   const carryFacts = request.keepData ? { storage, leftOver } : undefined;
   const retired = request.allowDestructive
     ? []
     : retiredRefusals(store, allowed, deleted, carryFacts);
-  refusals.push(...retired.map(({ entry, error }) => refusalText(entry, error.message)));
+  for (const { entry, error } of [...retired, ...ports.refusals])
+    refusals.push(refusalText(entry, error.message));
   // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
   if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {
     const carried = requestedCarries(store, caller, entries, { storage, leftOver }, request);

@@ -127,6 +127,14 @@ export const MISTAKES: readonly Mistake[] = [
     fix: /set "port" in x-http/,
   },
   {
+    title: 'a working route that gets a wrong port',
+    earlier: { ...listening('3000'), 'x-http': { host: 'typo.example.test', port: 3000 } },
+    service: { ...listening('3000'), 'x-http': { host: 'typo.example.test', port: 300 } },
+    code: 1,
+    cause: /would move from port 3000 to port 300, where the running tasks do not respond/,
+    fix: /correct the port, .*\nNothing was changed/,
+  },
+  {
     title: 'a routed server that listens on 127.0.0.1',
     service: { ...listening('127.0.0.1:80'), 'x-http': { host: 'local.example.test', port: 80 } },
     code: 1,
