@@ -1,5 +1,6 @@
 // After an update has failed, new tasks use the last version that worked, unless that version could damage the data.
 
+import { digestOfName } from '../../shared/docker/reference.ts';
 import {
   type Service,
   type ServiceSpec,
@@ -8,11 +9,13 @@ import {
   type WorkingVersion,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { followsLoad } from '../../shared/model/autoscale/labels.ts';
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { PREDEFINED_NETWORKS } from '../../shared/model/network/host-network.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { blockingNode } from '../../shared/version-gates/support.ts';
+import { takesTraffic } from '../model/nodes/items.ts';
 import { servesRoutes } from '../model/routes/route-readiness.ts';
 import { withPresentFiles } from '../model/services/earlier-spec.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
@@ -97,6 +100,21 @@ export function fallbackVersion(view: ReadView, service: Service): Fallback | un
   return { version: { ...service, spec, specVersion: known.specVersion } };
 }
 
+/**
+ * Reports whether the replicas in which a failed version does not work return to the working version. Those of an autoscaled
+ * service would otherwise count as capacity, and a version whose image is only on lost nodes cannot start at all. Other
+ * services keep restarting such tasks, as in Swarm.
+ */
+export function restoresFailedReplicas(view: ReadView, { spec }: Service): boolean {
+  if (spec === undefined) return false;
+  const holders = view.byKey(
+    'node',
+    'image',
+    digestOfName(spec.task?.container?.image ?? '') ?? '',
+  );
+  return followsLoad(spec) || (holders.length > 0 && !holders.some(takesTraffic));
+}
+
 /** Describes the version that new tasks get after a failed update. `remedy` is set if that is the failed version. */
 export function describeFallback(
   view: ReadView,
@@ -107,8 +125,10 @@ export function describeFallback(
   const fallback = fallbackVersion(view, service);
   if (fallback === undefined) return undefined;
   const { name = '', labels = {} } = service.spec ?? {};
-  if (fallback.obstacle === undefined)
-    return { text: `new tasks of ${name} use the version from before the failed update` };
+  if (fallback.obstacle === undefined) {
+    const subject = restoresFailedReplicas(view, service) ? 'new tasks' : 'only added replicas';
+    return { text: `${subject} of ${name} use the version from before the failed update` };
+  }
   const isDown = !replicaTasks(view, service.id).some(isWorking);
   const effect = isDown ? `${name} has no working task, and its` : `in ${name},`;
   const stack = labels[STACK_LABEL];

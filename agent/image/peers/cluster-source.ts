@@ -80,7 +80,7 @@ export class ClusterSource implements ImageSource {
 
   /** Tries the known holders, the registry and a search of all nodes, in this order. */
   async #locatedTop(
-    { holders, managers, puller }: Located,
+    { holders, managers, puller, downHolders = [] }: Located,
     fromRegistry: () => Promise<FetchedManifest>,
     signal: AbortSignal,
   ): Promise<FetchedManifest> {
@@ -102,7 +102,8 @@ export class ClusterSource implements ImageSource {
         late ??= await this.#document(digest, [manager], signal, { searches: true });
       }
       if (late !== undefined) return late;
-      const unreachable = knownHolders.filter((holder) => this.#unreachable.has(holder));
+      const silent = knownHolders.filter((holder) => this.#unreachable.has(holder));
+      const unreachable = [...downHolders, ...silent];
       throw unreachable.length === 0 ? noPeerError(error) : unreachableError(unreachable, error);
     }
   }

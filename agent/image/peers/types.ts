@@ -44,6 +44,8 @@ export type Located = Readonly<{
   holders: readonly string[];
   managers: readonly string[];
   puller: string;
+  /** The names of nodes, unlike the addresses in the other fields. */
+  downHolders?: readonly string[];
 }>;
 
 /** A signature from `agent/image/trust`. This module passes it between nodes without verifying it. */

@@ -6,6 +6,7 @@ import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { peerAddress } from '../../../shared/model/network/mesh.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
+import { displayName } from '../../model/find.ts';
 import { isHeld, takesTraffic } from '../../model/nodes/items.ts';
 import type { ReadView } from '../../store/types.ts';
 import { planImage } from './image-copies.ts';
@@ -45,7 +46,7 @@ export function imageSources(
   const digest = digestOfName(image);
   // The node also fetches shipped files from the managers' nodes.
   if (digest === undefined)
-    return { digest, holders: [], managers: managersOf(view, nodeId), puller: '' };
+    return { digest, holders: [], managers: managersOf(view, nodeId), puller: '', downHolders: [] };
   const architecture = view.get('node', nodeId)?.description?.platform?.architecture;
   const holders = new Set(reportersOf(view, digest, nodeId));
   let first = task;
@@ -68,6 +69,7 @@ export function imageSources(
     holders: pickHolders([...holders], random),
     managers: managersOf(view, nodeId),
     puller: first === task ? '' : (addressOf(view.get('node', first.nodeId)) ?? ''),
+    downHolders: downReportersOf(view, digest),
   };
 }
 
@@ -91,7 +93,8 @@ export function copySources(
   // If all nodes that reported the image are down, the nodes that ran it can still have it.
   const holders = reporters.length > 0 ? reporters : runnersOf(view, digest, nodeId);
   const managers = managersOf(view, nodeId);
-  return { digest, holders: pickHolders(holders, random), managers, puller: '' };
+  const downHolders = downReportersOf(view, digest);
+  return { digest, holders: pickHolders(holders, random), managers, puller: '', downHolders };
 }
 
 /** Returns the addresses of the other live nodes that report an image that is in no registry. */
@@ -99,6 +102,12 @@ function reportersOf(view: ReadView, digest: string, nodeId: string): string[] {
   return view
     .byKey('node', 'image', digest)
     .flatMap((node) => (node.id === nodeId ? [] : (addressOf(node) ?? [])));
+}
+
+/** Returns the names of some nodes that have reported the image, and are down. */
+function downReportersOf(view: ReadView, digest: string): string[] {
+  const down = view.byKey('node', 'image', digest).filter((node) => !takesTraffic(node));
+  return down.slice(0, MAX_HOLDERS).map((node) => displayName('node', node));
 }
 
 /** Returns the addresses of the other live nodes that have created a task's container from an image. */

@@ -3,11 +3,12 @@
 import { messageOf } from '../../../shared/errors.ts';
 import type { PortConfig, ServiceSpec, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
-import { type ProbeDeps, respondsOn } from '../../integrations/traffic/probes.ts';
+import { respondsOn } from '../../integrations/traffic/probes.ts';
 import { movedRoutePorts } from '../../model/routes/route-targets.ts';
 import { isUpToDate, replacesTasks } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf } from './plan.ts';
+import type { SourceDeps } from './sources.ts';
 
 /** `task` serves the address on port `from`. */
 type Move = Readonly<{ entry: Entry; task: Task; from: number; to: number }>;
@@ -16,16 +17,17 @@ type Move = Readonly<{ entry: Entry; task: Task; from: number; to: number }>;
 const MAX_MOVES = 32;
 
 export async function checkMovedPorts(
-  deps: Omit<ProbeDeps, 'log'>,
+  { store, clock, getFromNode }: SourceDeps,
   entries: readonly Entry[],
   signal = new AbortController().signal,
 ): Promise<Readonly<{ refusals: Refusal[]; warnings: string[] }>> {
-  const moves = entries.flatMap((entry) => doubtfulMoves(deps.store, entry)).slice(0, MAX_MOVES);
+  if (getFromNode === undefined) return { refusals: [], warnings: [] };
+  const moves = entries.flatMap((entry) => doubtfulMoves(store, entry)).slice(0, MAX_MOVES);
   const warnings: string[] = [];
   const refusals = moves.map(async ({ entry, task, from, to }) => {
     try {
       // A node records only the ports that a task opens during its start.
-      if (await respondsOn(deps, task, to, signal)) return [];
+      if (await respondsOn({ store, clock, getFromNode }, task, to, signal)) return [];
     } catch (error) {
       signal.throwIfAborted();
       warnings.push(

@@ -15,6 +15,7 @@ import {
   fallbackVersion,
   isPausedByFailure,
   isWorking,
+  restoresFailedReplicas,
   withFailedVersion,
   withObstacle,
 } from '../../safety/working-version.ts';
@@ -69,7 +70,7 @@ export function failedVersions(
     if (service !== stored) result.actions.push(updateAction('service', service));
     const { text, remedy } = describeFallback(view, service) ?? {};
     if (remedy !== undefined) result.warnings.push(`${text}: ${remedy}`);
-    else if (text !== undefined && followsLoad(stored.spec)) result.warnings.push(text);
+    else if (text !== undefined && restoresFailedReplicas(view, stored)) result.warnings.push(text);
   }
   return result;
 }

@@ -10,6 +10,7 @@ import {
   hasFailedVersion,
   isPausedByFailure,
   isWorking,
+  restoresFailedReplicas,
   withObstacle,
 } from '../../safety/working-version.ts';
 import { dataOf, writesOfTask } from '../../safety/written-data.ts';
@@ -52,14 +53,13 @@ export function templateOf(
 }
 
 /**
- * Gives the slots of an autoscaled service in which the failed version does not work to the working version. Otherwise
- * they would count as capacity, and the trial task of an update at zero replicas would occupy the only slot. Other
- * services keep restarting such tasks, as in Swarm.
+ * Gives the slots in which the failed version does not work to the working version, if `restoresFailedReplicas` applies.
+ * That includes the slot of the trial task of an update at zero replicas.
  */
 export function restoreFailedSlots(draft: ServiceDraft, context: ServiceContext): void {
   const { service } = draft;
   if (service?.spec === undefined || service.workingVersion === undefined) return;
-  if (!isPausedByFailure(service) || !followsLoad(service.spec)) return;
+  if (!isPausedByFailure(service) || !restoresFailedReplicas(context.cluster.view, service)) return;
   const like = templateOf(draft, service, context);
   if (like === undefined) return;
   const version = fallbackVersion(context.cluster.view, service)?.version ?? service;

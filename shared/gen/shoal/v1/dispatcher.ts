@@ -222,6 +222,8 @@ export interface ImageSources {
   managers: string[];
   /** The node that pulls the image from the registry on behalf of the others. Empty if the calling node should pull it. */
   puller: string;
+  /** The names of the nodes that have an image that is in no registry, but are down. Managers before 0.7.0 send none. */
+  downHolders: string[];
 }
 
 /** Permission, issued by a manager, to read one image from other nodes. */
@@ -2413,7 +2415,7 @@ export const ServiceImage: MessageFns<ServiceImage> = {
 };
 
 function createBaseImageSources(): ImageSources {
-  return { ticket: undefined, holders: [], managers: [], puller: "" };
+  return { ticket: undefined, holders: [], managers: [], puller: "", downHolders: [] };
 }
 
 export const ImageSources: MessageFns<ImageSources> = {
@@ -2429,6 +2431,9 @@ export const ImageSources: MessageFns<ImageSources> = {
     }
     if (message.puller !== "") {
       writer.uint32(34).string(message.puller);
+    }
+    for (const v of message.downHolders) {
+      writer.uint32(42).string(v!);
     }
     return writer;
   },
@@ -2478,6 +2483,14 @@ export const ImageSources: MessageFns<ImageSources> = {
             message.puller = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.downHolders.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2501,6 +2514,7 @@ export const ImageSources: MessageFns<ImageSources> = {
     message.holders = object.holders?.map((e) => e) || [];
     message.managers = object.managers?.map((e) => e) || [];
     message.puller = object.puller ?? "";
+    message.downHolders = object.downHolders?.map((e) => e) || [];
     return message;
   },
 };

@@ -312,6 +312,14 @@ test('a manager searches for an image without known holders, and reports if no n
   t.true(worker.isWhole);
 });
 
+test('the error names the node that has the image and is down', async (t) => {
+  const world = new World(1, 1);
+  const located = { holders: [], managers: [], puller: '', downHolders: ['h3'] };
+  const work = (world.hosts[0] as Host).get(located);
+  await world.run([work]);
+  await t.throwsAsync(work, { message: 'the nodes that have the image are unreachable: h3' });
+});
+
 for (const [holderIs, asksManager] of [
   ['responsive', false],
   ['down', true],

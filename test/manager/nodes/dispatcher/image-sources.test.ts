@@ -9,6 +9,8 @@ import { applyDirect } from '../../../support/store.ts';
 
 const DIGEST = `sha256:${'ab'.repeat(32)}`;
 const IMAGE = `web:1@${DIGEST}`;
+/** An image that only n5 has. */
+const BUILT = `sha256:${'cd'.repeat(32)}`;
 
 /** Creates nodes n1 to n5 at 10.0.0.1 to 10.0.0.5. n1 is a manager, n4 runs an older version, and n5 is down. */
 function storeWith(...tasks: Task[]): Store {
@@ -19,7 +21,9 @@ function storeWith(...tasks: Task[]): Store {
       ...node,
       description: node.description && {
         ...node.description,
+        hostname: `h${number}`,
         imagePort: number === 4 ? undefined : 7947,
+        images: { unpublished: number === 5 ? [BUILT] : [], disposable: [] },
       },
       status: {
         message: '',
@@ -63,6 +67,7 @@ test('nodes that created a container from the image are sources, and preparing n
     holders: ['10.0.0.3:7947'],
     managers: ['10.0.0.1:7947'],
     puller: '',
+    downHolders: [],
   });
 });
 
@@ -92,6 +97,11 @@ test("a node gets no image sources for another node's task or for a finished tas
   }
 });
 
+test('a node that is down is named, but is no source', (t) => {
+  const store = storeWith(taskOn('n2', 't2', TaskState.PREPARING, `web:2@${BUILT}`));
+  t.like(sourcesOf(store), { holders: [], downHolders: ['h5'] });
+});
+
 test('an image without a digest is left to the registry', (t) => {
   const store = storeWith(
     taskOn('n2', 't2', TaskState.PREPARING, 'web:1'),
@@ -102,5 +112,6 @@ test('an image without a digest is left to the registry', (t) => {
     holders: [],
     managers: ['10.0.0.1:7947'],
     puller: '',
+    downHolders: [],
   });
 });

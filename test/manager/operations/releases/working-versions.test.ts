@@ -45,6 +45,24 @@ test('added replicas get the version from before several failed updates', async 
   t.is(serviceOf(world).workingVersion, undefined);
 });
 
+test('a replica returns to the working version only if the new image is lost with its node', async (t) => {
+  const world = t.context;
+  const digest = `sha256:${'ab'.repeat(32)}`;
+  await world.deploy([web('1', { update: stopFirst })]);
+  await world.deploy([web(`bad@${digest}`, { update: stopFirst })]);
+  t.deepEqual(await imagesAt(world), []);
+  t.regex(fallbackOf(world)?.text ?? '', /^only added replicas of shop_web use /);
+
+  await world.cluster.cutOff('n1');
+  const builder = world.store.get('node', 'n1');
+  if (builder?.description === undefined) return t.fail();
+  const description = { ...builder.description, images: { unpublished: [digest], disposable: [] } };
+  world.cluster.commit('test', [updateAction('node', { ...builder, description })]);
+  await world.cluster.run(40_000);
+  t.deepEqual(await imagesAt(world), ['web:1']);
+  t.is(serviceOf(world).updateStatus?.state, 'paused');
+});
+
 test('an autoscaled service returns to the working version, also from zero', async (t) => {
   const world = t.context;
   await world.deploy([scaled('1')]);

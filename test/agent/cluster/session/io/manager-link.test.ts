@@ -35,7 +35,7 @@ async function start(t: ExecutionContext) {
     }),
     checkInbound: handleUnary(() => ({ reachable: true })),
     getDriverSecret: handleUnary(() => ({ value: Buffer.alloc(0), doNotReuse: false })),
-    locateImage: handleUnary(() => ({ holders: [], managers: [], puller: '' })),
+    locateImage: handleUnary(() => ({ holders: [], managers: [], puller: '', downHolders: [] })),
     listStandbyImages: handleUnary(() => ({ images: [] })),
     publishLogs: handleBidi(async function* () {
       yield {};
