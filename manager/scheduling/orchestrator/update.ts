@@ -82,6 +82,13 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   if (progress.failed.length > policy.maxFailureRatio * Math.max(1, updated)) {
     if (fail(draft, service, policy, progress.failed[0], context)) return;
   }
+  // An update that tolerates this failure would start the slot's new task again and again, without any delay.
+  const final = progress.failed.find(({ task }) => hasLeftOldTask(dirty, task));
+  if (final !== undefined) {
+    const failureAction = policy.failureAction === 'rollback' ? 'rollback' : 'pause';
+    fail(draft, service, { ...policy, failureAction }, final, context);
+    return;
+  }
   if (policy.order === 'automatic') stopBlockingTasks(draft, slots, service, context);
   // The operator can change the order while a task that was meant to start first is pending.
   if (policy.order === 'stop-first')
@@ -149,6 +156,12 @@ function readinessObstacle(tasks: readonly Task[]): Reason | undefined {
     if (cause !== undefined) return { code: 'task-delayed', task: slotName(task), cause };
   }
   return undefined;
+}
+
+/** Reports whether a new task that had to respond has exited and is not restarted, so that its slot keeps the old task. */
+function hasLeftOldTask(dirty: readonly Slot[], task: Task): boolean {
+  const hasClients = routesOfTask(task).length > 0 || task.mustRespond === true;
+  return hasClients && dirty.some(({ newest }) => newest?.task.id === task.id);
 }
 
 function isStartedFirst({ wanted }: Slot): boolean {

@@ -76,6 +76,26 @@ for (const atomic of [false, true]) {
   });
 }
 
+for (const update of [{ failureAction: 'continue' }, { maxFailureRatio: 1 }]) {
+  test(`an update with ${JSON.stringify(update)} pauses if a site's new task exits and is not restarted`, async (t) => {
+    const world = t.context;
+    const options = {
+      replicas: 1,
+      labels: { 'shoal.http.host': 'shop.test' },
+      update: { parallelism: 1, ...update },
+      task: { restart: { condition: 'none' } },
+    };
+    await deploy(world, [plain('web', 'web:1', options)]);
+    exit(world, (task) => task.spec?.container?.image === 'web:2', 0, TaskState.COMPLETE);
+    const release = await deploy(world, [plain('web', 'web:2', options)]);
+    t.regex(release?.message ?? '', /^shop_web: the update is paused .* exited with status 0/);
+    await world.cluster.run(10_000);
+    const images = [...world.store.all('task')].map((task) => task.spec?.container?.image);
+    t.deepEqual(images.sort(), ['web:1', 'web:2']);
+    t.is(world.ready('web').length, 1);
+  });
+}
+
 test('services that all crash do not wait for each other', async (t) => {
   const release = await deploy(t.context, [plain('a', 'bad'), plain('b', 'bad')]);
   t.regex(release?.message ?? '', /a task failed 3 times/);
