@@ -5,8 +5,8 @@ import {
   ADDRESS_FAMILY,
   addressBytes,
   addressOf,
-  aligned,
   attribute,
+  attributesOf,
   type Bytes,
   dumpedMessages,
   integer,
@@ -164,15 +164,4 @@ function tupleOf(bytes: Uint8Array | undefined): (Tuple & { protocol: number }) 
     destination: addressOf(destination),
     destinationPort: numberOf(protocol.get(PROTOCOL.destinationPort)),
   };
-}
-
-function attributesOf(bytes: Uint8Array = NONE): Map<number, Uint8Array> {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const attributes = new Map<number, Uint8Array>();
-  for (let at = 0; at + 4 <= bytes.length; ) {
-    const length = Math.max(4, view.getUint16(at, true));
-    attributes.set(view.getUint16(at + 2, true) & ~NLA_NESTED, bytes.subarray(at + 4, at + length));
-    at += aligned(length);
-  }
-  return attributes;
 }

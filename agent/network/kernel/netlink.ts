@@ -74,6 +74,17 @@ export function attribute(type: number, value: Bytes): Bytes {
   return littleEndian(4 + value.length, 2).concat(littleEndian(type, 2), value, padding);
 }
 
+export function attributesOf(bytes: Uint8Array = new Uint8Array()): Map<number, Uint8Array> {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const attributes = new Map<number, Uint8Array>();
+  for (let at = 0; at + 4 <= bytes.length; ) {
+    const length = Math.max(4, view.getUint16(at, true));
+    attributes.set(view.getUint16(at + 2, true) & ~NLA_NESTED, bytes.subarray(at + 4, at + length));
+    at += aligned(length);
+  }
+  return attributes;
+}
+
 /** Rounds a length up to the alignment of messages and attributes. */
 export function aligned(length: number): number {
   return Math.ceil(length / 4) * 4;

@@ -3,6 +3,7 @@ import type { Tuple } from './conntrack.ts';
 import {
   ADDRESS_FAMILY,
   addressOf,
+  attributesOf,
   type Bytes,
   dumpedMessages,
   littleEndian,
@@ -13,7 +14,7 @@ import {
 } from './netlink.ts';
 
 /** The source is the socket's own end. An IPv4-mapped address has the family 4. */
-export type TcpSocket = Tuple & Readonly<{ family: number; id: Bytes }>;
+export type TcpSocket = Tuple & Readonly<{ family: number; id: Bytes; isIpv6Only: boolean }>;
 
 const MESSAGE = { list: 20, destroy: 21 };
 /**
@@ -24,6 +25,9 @@ const WAITING_STATES = (1 << 1) | (1 << 2) | (1 << 4) | (1 << 5);
 const LISTENING_STATES = 1 << 10;
 const ID_AT = 4;
 const ID_BYTES = 48;
+const ATTRIBUTES_AT = 72;
+/** INET_DIAG_SKV6ONLY, which the kernel sends for listeners. */
+const IPV6_ONLY = 11;
 const MAPPED_PREFIX = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
 
 /** Returns a request that lists the sockets that wait for their peer. */
@@ -70,5 +74,6 @@ function socketOf(body: Uint8Array): TcpSocket {
     destination: addressAt(20),
     family,
     id: [...id],
+    isIpv6Only: attributesOf(body.subarray(ATTRIBUTES_AT)).get(IPV6_ONLY)?.[0] === 1,
   };
 }

@@ -1,7 +1,7 @@
 import { open } from 'node:fs/promises';
 import type { Clock } from '../../../../shared/clock.ts';
 import { socketCounts } from '../../../../shared/io/listening-ports.ts';
-import { tcpListeners } from '../../../network/kernel/io/tcp-listeners.ts';
+import { type TcpListener, tcpListeners } from '../../../network/kernel/io/tcp-listeners.ts';
 import {
   openPorts,
   type PendingInput,
@@ -46,12 +46,21 @@ async function portsIn(pid: number, table: Table): Promise<Ports> {
     protocol === 'tcp' &&
     (await tcpListeners(`/proc/${pid}/ns/net`, table === 'tcp' ? 4 : 6).catch(() => undefined));
   if (listeners) {
-    const portsOf = (wanted: boolean) =>
-      listeners.flatMap(({ port, isLoopback }) => (isLoopback === wanted ? `${port}/tcp` : []));
-    return { reachable: portsOf(false), loopback: portsOf(true) };
+    // Without an IPv6 address, a socket that accepts no IPv4 is reachable only as ::1.
+    const lacksIpv6 = listeners.some((one) => one.isIpv6Only) && !(await hasIpv6Address(pid));
+    const { reachable = [], loopback = [] } = Object.groupBy(listeners, (one) =>
+      one.isLoopback || (one.isIpv6Only && lacksIpv6) ? 'loopback' : 'reachable',
+    );
+    const nameOf = ({ port }: TcpListener) => `${port}/tcp`;
+    return { reachable: reachable.map(nameOf), loopback: loopback.map(nameOf) };
   }
   const text = await read(pid, table);
   return { reachable: openPorts(text, protocol), loopback: openPorts(text, protocol, 'loopback') };
+}
+
+/** Reports whether a process has an IPv6 address of global scope, which is 00 in the fourth column. */
+async function hasIpv6Address(pid: number): Promise<boolean> {
+  return /^\S+ \S+ \S+ 00 /m.test(await read(pid, 'if_inet6'));
 }
 
 export async function pendingInput(pid: number, proxyAddress: string): Promise<PendingInput> {
@@ -62,7 +71,7 @@ export async function pendingInput(pid: number, proxyAddress: string): Promise<P
 }
 
 /** Reads a socket table. Returns '' if the process has exited or if the table is missing because IPv6 is disabled. */
-function read(pid: number, table: Table): Promise<string> {
+function read(pid: number, table: Table | 'if_inet6'): Promise<string> {
   return readTable(`/proc/${pid}/net/${table}`).catch(() => '');
 }
 

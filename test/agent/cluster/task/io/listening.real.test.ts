@@ -41,6 +41,22 @@ test('portReader() separates loopback addresses, and ignores connections', async
   t.deepEqual([...(await readPorts('loopback'))].sort(), ['1/tcp', '2/tcp', '3/tcp', '4/tcp']);
 });
 
+for (const [title, address, scope] of [
+  ['without', 'fe80::1/64', 'loopback'],
+  ['with', 'fd00::1/64', 'reachable'],
+] as const) {
+  test(`a listener for only IPv6 is ${scope} in a namespace ${title} a global IPv6 address`, async (t) => {
+    const code = `require('net').createServer().listen({ port: 80, host: '::', ipv6Only: true }, () => console.log())`;
+    const setUp = `ip link set lo up; ip address add ${address} dev lo; exec "$0" -e "$1"`;
+    const child = spawn('unshare', ['--net', 'sh', '-c', setUp, process.execPath, code]);
+    t.teardown(() => child.kill('SIGKILL'));
+    await once(child.stdout, 'data');
+    const readPorts = portReader(child.pid ?? 0, new ManualClock());
+    t.deepEqual(await readPorts(scope), set('80/tcp'));
+    t.deepEqual(await readPorts(scope === 'loopback' ? 'reachable' : 'loopback'), set(''));
+  });
+}
+
 test('a dump that the kernel has no module for fails instead of being empty', async (t) => {
   const request = listenersRequest(4);
   // The second byte of the body is the protocol, and this one is reserved for experiments.
