@@ -48,28 +48,38 @@ function doubtfulMoves(view: ReadView, entry: Entry): Move[] {
   const { action, live, spec } = entry;
   if (action !== 'update' || !live?.spec || !spec || replacesTasks(live.spec, spec)) return [];
   const tasks = backendsOf(view, live, { port: 0 }).filter((task) => isUpToDate(task, live));
-  const listenerOn = (port: number) =>
-    tasks.find(({ status }) => status?.listeners?.ports.includes(port));
+  const listeners = new Map(
+    tasks.flatMap(
+      (task) => task.status?.listeners?.ports.map((port) => [port, task] as const) ?? [],
+    ),
+  );
   const ports = [
     ...tasks.flatMap((task) => movedRoutePorts(task, spec)),
     ...movedTargetPorts(live.spec, spec),
   ];
   const moves = ports.flatMap(([from, to]): [number, Move][] => {
-    const task = listenerOn(from);
-    return task && !listenerOn(to) ? [[to, { entry, task, from, to }]] : [];
+    const task = listeners.get(from);
+    return task && !listeners.has(to) ? [[to, { entry, task, from, to }]] : [];
   });
   return [...new Map(moves).values()];
 }
 
-/** Returns the earlier and the new target of each published TCP port whose target changes. */
+/**
+ * Returns the earlier and the new target of each published TCP port whose target changes. A new target also counts as the
+ * successor of each one that is no longer published, because the two numbers of a port are easily swapped.
+ */
 function movedTargetPorts(before: ServiceSpec, after: ServiceSpec): (readonly [number, number])[] {
-  const isFixed = ({ protocol, publishedPort }: PortConfig) =>
-    (protocol || 'tcp') === 'tcp' && publishedPort !== 0;
-  const targetsOf = ({ endpoint }: ServiceSpec) =>
-    new Map(endpoint?.ports.filter(isFixed).map((one) => [one.publishedPort, one.targetPort]));
-  const earlier = targetsOf(before);
-  return [...targetsOf(after)].flatMap(([published, to]) => {
-    const from = earlier.get(published) ?? to;
-    return from === to ? [] : [[from, to] as const];
+  const [earlier = [], later = []] = [before, after].map(({ endpoint }) =>
+    endpoint?.ports.filter(({ protocol }) => (protocol || 'tcp') === 'tcp'),
+  );
+  const targetsOf = (ports: readonly PortConfig[]) => new Set(ports.map((one) => one.targetPort));
+  const [old, current] = [targetsOf(earlier), targetsOf(later)];
+  const byPublished = new Map(earlier.map((one) => [one.publishedPort, one.targetPort]));
+  // A range of ports can have thousands of targets.
+  const lost = [...old].filter((port) => !current.has(port)).slice(0, MAX_MOVES);
+  return later.flatMap(({ publishedPort, targetPort: to }) => {
+    const own = publishedPort === 0 ? undefined : byPublished.get(publishedPort);
+    const sources = own === undefined ? (old.has(to) ? [] : lost) : [own];
+    return sources.flatMap((from) => (from === to ? [] : [[from, to] as const]));
   });
 }

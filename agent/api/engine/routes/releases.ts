@@ -154,11 +154,23 @@ function commonOf(
 }
 
 async function check({ access }: Deps, call: Call): Promise<Reply> {
-  const deployment = deploymentBody.decode(await call.json(), '');
-  const request = { ...commonOf(call, deployment), deployment };
-  const { refusals, warnings, facts } = await access
-    .control(call.caller)
-    .checkDeployment(request, call.signal);
+  const body = deploymentBody.decode(await call.json(), '');
+  const control = access.control(call.caller);
+  // As in a deployment, the default values that the client sends back must not look like a change.
+  const exactNames = body.changes.flatMap(({ action, name }) => (action === 'update' ? name : []));
+  const stored =
+    exactNames.length > 0
+      ? (await control.list('service', { exactNames }, call.signal)).objects
+      : [];
+  const byName = new Map(stored.map((service) => [service.spec?.name, service]));
+  const changes = body.changes.map((change) => {
+    const before = byName.get(change.name);
+    return before && change.spec
+      ? { ...change, spec: withStoredParts(change.spec, before) }
+      : change;
+  });
+  const request = { ...commonOf(call, body), deployment: { ...body, changes } };
+  const { refusals, warnings, facts } = await control.checkDeployment(request, call.signal);
   return json({
     Refusals: refusals,
     Warnings: warnings,

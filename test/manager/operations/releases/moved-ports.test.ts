@@ -38,6 +38,7 @@ async function check(before: ServiceSpec, after: ServiceSpec, ports: number[], s
 for (const [title, before, after] of [
   ['a route', routed(80), routed(81)],
   ['a published port', published(80), published(81)],
+  ['a port with swapped numbers', published(80, 'tcp', 81), published(81, 'tcp', 80)],
 ] as const) {
   test(`${title} cannot move to a port on which its tasks do not respond`, async (t) => {
     const { probed, refusals } = await check(before, after, [80], 0);
