@@ -17,7 +17,7 @@ import { dataRefusals, entriesOf } from './deployment.ts';
 import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
 import { protectsGroups } from './group-renames.ts';
 import { historyOf } from './history.ts';
-import { checkMovedPorts } from './moved-ports.ts';
+import { movedPortRefusals } from './moved-ports.ts';
 import { type Entry, refusalText } from './plan.ts';
 import {
   factsFor,
@@ -77,19 +77,19 @@ export async function checkDeployment(
   const leftOver = leftOverAmong(readable, watched);
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
   const specs = allowed.flatMap(({ action, spec }) => (action === 'keep' ? [] : spec));
-  const [states, deleted, removed, ports] = await Promise.all([
+  const [states, deleted, removed, ofPorts] = await Promise.all([
     storageStates(deps, sources, signal),
     deletedCopies(deps, specs, signal),
     removedVolumes(deps, caller, request.keepData ? [] : specs, signal),
-    checkMovedPorts(deps, request.allowDowntime ? [] : allowed, signal),
+    movedPortRefusals(deps, request.allowDowntime ? [] : allowed, signal),
   ]);
-  warnings.push(...removedVolumeWarnings(removed), ...ports.warnings);
+  warnings.push(...removedVolumeWarnings(removed));
   const storage = withoutRetiredData(store, entries, states);
   const carryFacts = request.keepData ? { storage, leftOver } : undefined;
   const retired = request.allowDestructive
     ? []
     : retiredRefusals(store, allowed, deleted, carryFacts);
-  for (const { entry, error } of [...retired, ...ports.refusals])
+  for (const { entry, error } of [...retired, ...ofPorts])
     refusals.push(refusalText(entry, error.message));
   // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
   if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {

@@ -2,6 +2,7 @@
 // the verdict would find a wrong port only after the address has been down for a minute.
 import { messageOf } from '../../../shared/errors.ts';
 import type { PortConfig, ServiceSpec, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
 import { respondsOn } from '../../integrations/traffic/probes.ts';
 import { movedRoutePorts } from '../../model/routes/route-targets.ts';
@@ -10,58 +11,58 @@ import type { ReadView } from '../../store/types.ts';
 import { type Entry, type Refusal, refusalOf } from './plan.ts';
 import type { SourceDeps } from './sources.ts';
 
-/** `task` serves the address on port `from`. */
-type Move = Readonly<{ entry: Entry; task: Task; from: number; to: number }>;
+/** `tasks` serve the address on port `from`, and run on different nodes. */
+type Move = Readonly<{ entry: Entry; tasks: readonly Task[]; from: number; to: number }>;
 
-/** Limits the number of requests that one check causes. The verdict covers the other changes. */
+/** These limit the number of requests that one check causes. The verdict covers the other changes. */
 const MAX_MOVES = 32;
+const MAX_NODES = 3;
 
-export async function checkMovedPorts(
+export async function movedPortRefusals(
   { store, clock, getFromNode }: SourceDeps,
   entries: readonly Entry[],
   signal = new AbortController().signal,
-): Promise<Readonly<{ refusals: Refusal[]; warnings: string[] }>> {
-  if (getFromNode === undefined) return { refusals: [], warnings: [] };
+): Promise<Refusal[]> {
+  if (getFromNode === undefined) return [];
   const moves = entries.flatMap((entry) => doubtfulMoves(store, entry)).slice(0, MAX_MOVES);
-  const warnings: string[] = [];
-  const refusals = moves.map(async ({ entry, task, from, to }) => {
-    try {
-      // A node records only the ports that a task opens during its start.
-      if (await respondsOn({ store, clock, getFromNode }, task, to, signal)) return [];
-    } catch (error) {
-      signal.throwIfAborted();
-      warnings.push(
-        `${entry.name}: cannot check that it listens on port ${to}: ${messageOf(error)}`,
-      );
-      return [];
-    }
+  const refusals = moves.map(async ({ entry, tasks, from, to }) => {
+    // A node records only the ports that a task opens during its start.
+    const results = await Promise.allSettled(
+      tasks.map((task) => respondsOn({ store, clock, getFromNode }, task, to, signal)),
+    );
+    signal.throwIfAborted();
+    if (results.some((one) => one.status === 'fulfilled' && one.value)) return [];
+    const failures = results.filter((one) => one.status === 'rejected');
+    const finding =
+      failures.length < results.length
+        ? 'where the running tasks do not respond to HTTP'
+        : `which the running tasks have not opened at their start, and which cannot be checked now (${messageOf(failures[0]?.reason)})`;
     return refusalOf(
       entry,
-      `an address would move from port ${from} to port ${to}, where the running tasks do not respond: correct the port, change the application in the same deployment, or pass --allow-downtime`,
+      `an address would move from port ${from} to port ${to}, ${finding}: correct the port, change the application in the same deployment, or pass --allow-downtime`,
     );
   });
-  return { refusals: (await Promise.all(refusals)).flat(), warnings };
+  return (await Promise.all(refusals)).flat();
 }
 
 /** Returns the moves from a port on which a kept task listens to one that no task has reported. */
 function doubtfulMoves(view: ReadView, entry: Entry): Move[] {
   const { action, live, spec } = entry;
-  if (action !== 'update' || !live?.spec || !spec || replacesTasks(live.spec, spec)) return [];
-  const tasks = backendsOf(view, live, { port: 0 }).filter((task) => isUpToDate(task, live));
-  const listeners = new Map(
-    tasks.flatMap(
-      (task) => task.status?.listeners?.ports.map((port) => [port, task] as const) ?? [],
-    ),
-  );
-  const ports = [
-    ...tasks.flatMap((task) => movedRoutePorts(task, spec)),
+  if (action !== 'update' || !live?.spec || !spec) return [];
+  if (replacesTasks(live.spec, spec) || replicasOf(spec) === 0) return [];
+  const kept = backendsOf(view, live, { port: 0 }).filter((task) => isUpToDate(task, live));
+  const portsOf = ({ status }: Task) => status?.listeners?.ports ?? [];
+  const open = new Set(kept.flatMap(portsOf));
+  const moved = [
+    ...kept.flatMap((task) => movedRoutePorts(task, spec)),
     ...movedTargetPorts(live.spec, spec),
-  ];
-  const moves = ports.flatMap(([from, to]): [number, Move][] => {
-    const task = listeners.get(from);
-    return task && !listeners.has(to) ? [[to, { entry, task, from, to }]] : [];
+  ].filter(([from, to]) => open.has(from) && !open.has(to));
+  const sources = new Map(moved.map(([from, to]) => [to, from]));
+  return [...sources].slice(0, MAX_MOVES).map(([to, from]) => {
+    const serving = kept.filter((task) => portsOf(task).includes(from));
+    const byNode = new Map(serving.map((task) => [task.nodeId, task]));
+    return { entry, tasks: [...byNode.values()].slice(0, MAX_NODES), from, to };
   });
-  return [...new Map(moves).values()];
 }
 
 /**

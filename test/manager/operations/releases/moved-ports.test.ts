@@ -1,18 +1,29 @@
 import test from 'ava';
-import { checkMovedPorts } from '../../../../manager/operations/releases/moved-ports.ts';
+import { movedPortRefusals } from '../../../../manager/operations/releases/moved-ports.ts';
 import { keptEntry } from '../../../../manager/operations/releases/plan.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { type ServiceSpec, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
-const routed = (port: number, image = 'web:1') =>
-  spec('web', image, { labels: { 'shoal.http.host': 'shop.test', 'shoal.http.port': `${port}` } });
+const routed = (port: number, image = 'web:1', replicas = 1) =>
+  spec('web', image, {
+    replicas,
+    labels: { 'shoal.http.host': 'shop.test', 'shoal.http.port': `${port}` },
+  });
 const published = (targetPort: number, protocol = 'tcp', publishedPort = 8080) =>
-  spec('web', 'web:1', { endpoint: { ports: [{ protocol, targetPort, publishedPort }] } });
+  spec('web', 'web:1', {
+    replicas: 1,
+    endpoint: { ports: [{ protocol, targetPort, publishedPort }] },
+  });
 
-/** `status` is the response on the new port, 0 for none, or undefined if the node is unreachable. */
-async function check(before: ServiceSpec, after: ServiceSpec, ports: number[], status?: number) {
+/** `statuses` has each node's result on the new port, which is 0 without a response. Further nodes are unreachable. */
+async function check(
+  before: ServiceSpec,
+  after: ServiceSpec,
+  ports: number[],
+  ...statuses: number[]
+) {
   const world = await StackFixture.start();
   await world.deploy([before]);
   const listeners = { ports, unresponsive: false };
@@ -26,13 +37,14 @@ async function check(before: ServiceSpec, after: ServiceSpec, ports: number[], s
   const probed: number[] = [];
   const getFromNode = async (_node: unknown, path: string) => {
     probed.push(JSON.parse(new URLSearchParams(path.split('?')[1]).get('probe') ?? '').Port);
+    const status = statuses.pop();
     if (status === undefined) throw new Error('the node does not respond');
     return { status: 200, chunks: ReadableStream.from([JSON.stringify({ Status: status })]) };
   };
   const entry = { ...keptEntry(after.name, world.service('web'), undefined), spec: after };
   const deps = { store: world.store, clock: new ManualClock(), getFromNode };
-  const { refusals, warnings } = await checkMovedPorts(deps, [{ ...entry, action: 'update' }]);
-  return { probed, refusals: refusals.map(({ error }) => error.message), warnings };
+  const refusals = await movedPortRefusals(deps, [{ ...entry, action: 'update' }]);
+  return { probed, refusals: refusals.map(({ error }) => error.message) };
 }
 
 for (const [title, before, after] of [
@@ -49,14 +61,20 @@ for (const [title, before, after] of [
 
 test('a route can move to a port that its tasks have opened after their start', async (t) => {
   const result = await check(routed(80), routed(81), [80], 404);
-  t.deepEqual(result, { probed: [81], refusals: [], warnings: [] });
+  t.deepEqual(result, { probed: [81], refusals: [] });
 });
 
-test('a move that the node cannot check is only a warning', async (t) => {
-  t.like(await check(routed(80), routed(81), [80]), {
-    refusals: [],
-    warnings: ['shop_web: cannot check that it listens on port 81: the node does not respond'],
-  });
+test('one reachable node is enough to refuse or accept a move', async (t) => {
+  const [before, after] = [routed(80, 'web:1', 2), routed(81, 'web:1', 2)];
+  const refused = await check(before, after, [80], 0);
+  t.deepEqual(refused.probed, [81, 81]);
+  t.regex(refused.refusals.join(), /where the running tasks do not respond/);
+  t.deepEqual((await check(before, after, [80], 200)).refusals, []);
+});
+
+test('a move to an unreported port is refused if no node can check it', async (t) => {
+  const { refusals } = await check(routed(80), routed(81), [80]);
+  t.regex(refusals.join(), /cannot be checked now \(the node does not respond\)/);
 });
 
 for (const [title, before, after, ports] of [
@@ -64,11 +82,12 @@ for (const [title, before, after, ports] of [
   ['the address does not work yet', routed(80), routed(81), [3000]],
   ['the node reports no ports', routed(80), routed(81), []],
   ['the tasks are replaced', routed(80), routed(81, 'web:2'), [80]],
+  ['no task remains', routed(80), routed(81, 'web:1', 0), [80]],
   ['only the published number changes', published(80), published(80, 'tcp', 8081), [80]],
   ['the port is UDP', published(80, 'udp'), published(81, 'udp'), [80]],
 ] as const) {
   test(`a change of ports needs no probe if ${title}`, async (t) => {
     const result = await check(before, after, [...ports], 0);
-    t.deepEqual(result, { probed: [], refusals: [], warnings: [] });
+    t.deepEqual(result, { probed: [], refusals: [] });
   });
 }
