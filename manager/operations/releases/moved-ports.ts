@@ -66,8 +66,8 @@ function doubtfulMoves(view: ReadView, entry: Entry): Move[] {
 }
 
 /**
- * Returns the earlier and the new target of each published TCP port whose target changes. A new target also counts as the
- * successor of each one that is no longer published, because the two numbers of a port are easily swapped.
+ * Returns the earlier and the new target of each published TCP port whose target changes. The target of a new port is
+ * also paired with every target that is no longer published, because users easily swap the two numbers of a port.
  */
 function movedTargetPorts(before: ServiceSpec, after: ServiceSpec): (readonly [number, number])[] {
   const [earlier = [], later = []] = [before, after].map(({ endpoint }) =>
