@@ -1,7 +1,10 @@
-// Converts between the backup schedule and its form. A request replaces the whole schedule, so it repeats the settings
-// that the form does not show.
+// Converts between the backup schedule and its form.
 
-import { RESTIC_PREFIX } from '../shared/backups/restic-location.ts';
+import {
+  DEFAULT_KEEP_COUNT,
+  type ScheduleChange,
+  targetKind,
+} from '../shared/backups/schedule-change.ts';
 import type { BackupJson } from '../shared/docker/api/backup.ts';
 
 export type ScheduleValues = Readonly<{
@@ -21,16 +24,11 @@ const FIRST_SCHEDULE: ScheduleValues = {
   target: '',
   endpoint: '',
   region: '',
-  keep: '14',
+  keep: String(DEFAULT_KEEP_COUNT),
   allVolumes: true,
   passphraseSecret: '',
   credentialsSecret: '',
 };
-
-export function targetKind(target: string): 'directory' | 's3' | 'restic' {
-  if (target.startsWith(RESTIC_PREFIX)) return 'restic';
-  return target.startsWith('s3://') ? 's3' : 'directory';
-}
 
 export function scheduleValues(backup: BackupJson): ScheduleValues {
   if (backup.Target === '') return FIRST_SCHEDULE;
@@ -46,33 +44,27 @@ export function scheduleValues(backup: BackupJson): ScheduleValues {
   };
 }
 
-/** Returns the body of `POST /cluster/backup-schedule`. Throws if the daemon would ignore one of the values. */
-export function scheduleRequest(current: BackupJson, values: ScheduleValues): object {
-  const { Status, Suspended, Accepted, Requests, Volumes, ...settings } = current;
-  // The version that added `Accepted` also added the selection of all volumes.
-  if (values.allVolumes && Accepted === undefined)
-    throw new Error('This manager cannot back up all volumes: upgrade it.');
-  const target = values.target.trim();
-  const kind = targetKind(target);
-  const isSelective =
-    Volumes !== undefined &&
-    (Volumes.Labeled || Volumes.Selected.length > 0 || Volumes.Stacks?.[0]);
+/**
+ * Returns what the user has changed since the form was opened with the schedule `shown`. The other settings keep their
+ * stored values, which another user can have changed meanwhile.
+ */
+export function scheduleChange(shown: BackupJson, values: ScheduleValues): ScheduleChange {
+  const before = shown.Target === '' ? undefined : scheduleValues(shown);
+  const edited = <Key extends keyof ScheduleValues>(key: Key) =>
+    values[key] === before?.[key] ? undefined : values[key];
+  const [Target, keep] = [edited('target')?.trim(), edited('keep')];
+  const kind = targetKind(values.target.trim());
+  // A new destination uses the connection settings in the form, including those that were not edited.
+  const connection = (key: 'endpoint' | 'region' | 'credentialsSecret') =>
+    (Target === undefined ? edited(key) : values[key])?.trim();
   return {
-    ...settings,
-    ...(kind !== targetKind(current.Target) && {
-      Endpoint: '',
-      Region: '',
-      CredentialsProfile: '',
-      VirtualHosted: false,
-      CASecret: '',
-    }),
-    ...(kind === 's3' && { Endpoint: values.endpoint.trim(), Region: values.region.trim() }),
-    ...((values.allVolumes || isSelective) && { Volumes: { ...Volumes, All: values.allVolumes } }),
-    Schedule: values.schedule.trim(),
-    Target: target,
-    KeepCount: Number(values.keep),
-    PassphraseSecret: values.passphraseSecret,
-    CredentialsSecret: kind === 'directory' ? '' : values.credentialsSecret,
+    Schedule: edited('schedule')?.trim(),
+    Target,
+    ...(kind === 's3' && { Endpoint: connection('endpoint'), Region: connection('region') }),
+    ...(kind !== 'directory' && { CredentialsSecret: connection('credentialsSecret') }),
+    KeepCount: keep === undefined ? undefined : Number(keep),
+    PassphraseSecret: edited('passphraseSecret'),
+    Volumes: { All: edited('allVolumes') },
   };
 }
 

@@ -46,9 +46,7 @@ export function coverageWarnings(
   const isUnselected = overview.Volumes.some(({ Backup }) => Backup?.Omitted === 'not selected');
   return [
     ...omittedLines(overview).map((line) => `not backed up: ${line}`),
-    ...(isUnselected
-      ? ['to back up all volumes, add --all-volumes to "shoal backup schedule"']
-      : []),
+    ...(isUnselected ? ['to back up all volumes, run "shoal backup schedule --all-volumes"'] : []),
     ...(settings?.Excluded ?? [])
       .filter((entry) => overview.Warnings.length === 0 && !known.has(entry))
       .map((entry) => printable(`--exclude ${entry} matches no volume: see "shoal volume ls"`)),

@@ -13,6 +13,16 @@ export function oneArgument(rest: readonly string[], what: string): string {
   return only;
 }
 
+/** Returns true for `--NAME`, false for `--no-NAME`, and undefined without either flag. */
+export function switchOf<Name extends string>(
+  flags: Readonly<Partial<Record<NoInfer<Name> | `no-${NoInfer<Name>}`, boolean | undefined>>>,
+  name: Name,
+): boolean | undefined {
+  const [isOn, isOff] = [flags[name], flags[`no-${name}`]];
+  if (isOn && isOff) throw new UsageError(`--${name} cannot be combined with --no-${name}`);
+  return isOn || isOff ? Boolean(isOn) : undefined;
+}
+
 export function requireArguments(rest: readonly string[], what: string): readonly string[] {
   if (rest.length === 0)
     throw new UsageError(`this command requires at least one argument: ${what}`);

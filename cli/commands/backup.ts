@@ -1,5 +1,6 @@
 import { SUSPENDED_TEXT, shrunkText, unremovedText } from '../../shared/backups/messages.ts';
-import { backupProblems } from '../../shared/backups/status-lines.ts';
+import { changeSchedule, DEFAULT_KEEP_COUNT } from '../../shared/backups/schedule-change.ts';
+import { backupProblems, settingLines } from '../../shared/backups/status-lines.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { printable } from '../../shared/text/text.ts';
@@ -7,11 +8,10 @@ import { backupText } from '../backup/backup.ts';
 import { coverageWarnings, omittedLines } from '../backup/coverage-text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { runBackup, runPrune } from '../backup/io/run-backup.ts';
-import { oneArgument, positiveInteger, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, positiveInteger, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { readProblems } from '../engine/io/problems.ts';
-import { requireSettings } from '../engine/known-settings.ts';
 import { exitWith, printLine, printOutput, warn } from '../output/io/output.ts';
 import { withVolumeNames } from '../project/io/short-names.ts';
 import {
@@ -25,23 +25,17 @@ import { ls, restore, verify } from './stored-backups.ts';
 
 const PATH = '/cluster/backup-schedule';
 const DAY_MS = 24 * 3600_000;
-/** A response has `Volumes` only if it is set. The fields on the right were added by the same versions as those on the left. */
-const IMPLIED_BY = {
-  Volumes: 'VirtualHosted',
-  'Volumes.All': 'Accepted',
-  'Volumes.Stacks': 'Accepted',
-  'Volumes.Excluded': 'Accepted',
-};
 
 const schedule = command({
   name: 'schedule',
-  about: 'Back up the cluster state and its volumes on a cron schedule',
-  takes: 'SCHEDULE',
+  about:
+    'Back up the cluster state and its volumes on a cron schedule, or change that schedule. Settings that you omit keep their values, and an empty value such as --verify="" clears a setting',
+  takes: '[SCHEDULE]',
   flags: {
     to: {
       value: 'TARGET',
       about:
-        'Backup destination: a directory that exists on every manager, s3://BUCKET/PREFIX or restic:REPOSITORY (required)',
+        'Backup destination: a directory that exists on every manager, s3://BUCKET/PREFIX or restic:REPOSITORY (required for a new schedule)',
     },
     'passphrase-secret': {
       value: 'SECRET',
@@ -56,6 +50,7 @@ const schedule = command({
     },
     profile: { value: 'NAME', about: 'Profile to use in the credentials file (default: default)' },
     'virtual-hosted': { about: 'Address the bucket as BUCKET.ENDPOINT instead of ENDPOINT/BUCKET' },
+    'no-virtual-hosted': { about: 'Address the bucket as ENDPOINT/BUCKET (default)' },
     'ca-secret': {
       value: 'SECRET',
       about:
@@ -65,11 +60,20 @@ const schedule = command({
       value: 'ZONE',
       about: 'Time zone of the schedule, for example Europe/Berlin (default: UTC)',
     },
-    keep: { value: 'NUMBER', about: 'Maximum number of backups to keep' },
-    'keep-days': { value: 'DAYS', about: 'Remove backups that are older than this number of days' },
+    keep: {
+      value: 'NUMBER',
+      about: `Maximum number of backups to keep, or "all" (default: ${DEFAULT_KEEP_COUNT}, unless a new schedule has --keep-days)`,
+    },
+    'keep-days': {
+      value: 'DAYS',
+      about: 'Remove backups that are older than this number of days, or "all" for no limit',
+    },
     'all-volumes': {
       about:
-        'Also back up all volumes that hold data, including volumes that later deployments create',
+        'Back up all volumes that hold data, including volumes that later deployments create. Host paths are not volumes (default, unless a new schedule has --stack, --volume or --labeled-volumes)',
+    },
+    'no-all-volumes': {
+      about: 'Back up only the volumes that --stack, --volume and --labeled-volumes select',
     },
     stack: {
       value: 'STACK',
@@ -77,21 +81,25 @@ const schedule = command({
       about:
         'Also back up all volumes of this stack that hold data, including volumes that later deployments create',
     },
+    'stack-rm': { value: 'STACK', many: true, about: 'Remove a --stack from the schedule' },
     exclude: {
       value: 'VOLUME',
       many: true,
       about:
         'Do not back up this volume. Give the volume\'s name, or SERVICE:SOURCE with the service and the source that "shoal volume ls" shows',
     },
+    'exclude-rm': { value: 'VOLUME', many: true, about: 'Remove an --exclude from the schedule' },
     volume: {
       value: 'VOLUME[:live]',
       many: true,
       about:
         'Also back up the volumes with this name. Their containers are paused while the files are copied, unless you add :live',
     },
+    'volume-rm': { value: 'VOLUME', many: true, about: 'Remove a --volume from the schedule' },
     'labeled-volumes': {
       about: 'Also back up the volumes with the label shoal.backup=pause or shoal.backup=live',
     },
+    'no-labeled-volumes': { about: 'Do not select volumes by their label (default)' },
     verify: {
       value: 'SCHEDULE',
       about: 'Read and check the newest backups on this cron schedule, for example @weekly',
@@ -103,54 +111,45 @@ const schedule = command({
     },
   },
   examples: [
-    'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key --keep 14 --all-volumes',
+    'shoal backup schedule "0 3 * * *" --to /mnt/backups --passphrase-secret backup-key',
+    'shoal backup schedule "0 4 * * *" --keep 30',
     'shoal backup schedule @hourly --to s3://backups/shoal --endpoint https://s3.example --credentials-secret s3-keys --passphrase-secret backup-key --keep-days 30 --stack blog --exclude blog_web:./cache',
-    'shoal backup schedule @daily --to restic:sftp:backup@nas.example:shoal --credentials-secret sftp-key --passphrase-secret backup-key --keep 30 --all-volumes',
+    'shoal backup schedule @daily --to restic:sftp:backup@nas.example:shoal --credentials-secret sftp-key --passphrase-secret backup-key --keep 30',
   ],
   async run({ engine, flags, rest }) {
-    if (flags.to === undefined)
-      throw new UsageError(
-        '--to is required: specify a directory, s3://BUCKET/PREFIX or restic:REPOSITORY',
-      );
-    const Volumes = volumeSettings(
+    const keepDays = limitOf('--keep-days', flags['keep-days']);
+    await changeSchedule(
+      { read: () => engine.getForUpdate(PATH), write: (body) => engine.post(PATH, body) },
       {
-        Selected: flags.volume ?? [],
-        Labeled: flags['labeled-volumes'] === true,
-        All: flags['all-volumes'] === true,
-        Stacks: flags.stack ?? [],
-        Excluded: flags.exclude ?? [],
+        Schedule:
+          rest.length === 0
+            ? undefined
+            : oneArgument(rest, 'a cron schedule, for example "0 3 * * *"'),
+        Target: flags.to,
+        PassphraseSecret: flags['passphrase-secret'],
+        Endpoint: flags.endpoint,
+        Region: flags.region,
+        CredentialsSecret: flags['credentials-secret'],
+        CredentialsProfile: flags.profile,
+        VirtualHosted: switchOf(flags, 'virtual-hosted'),
+        CASecret: flags['ca-secret'],
+        VerifySchedule: flags.verify,
+        TimeZone: flags['time-zone'],
+        KeepCount: limitOf('--keep', flags.keep),
+        KeepForMs: keepDays && keepDays * DAY_MS,
+        Volumes: {
+          All: switchOf(flags, 'all-volumes'),
+          Labeled: switchOf(flags, 'labeled-volumes'),
+          Selected: { add: flags.volume, remove: flags['volume-rm'] },
+          Stacks: { add: flags.stack, remove: flags['stack-rm'] },
+          Excluded: { add: flags.exclude, remove: flags['exclude-rm'] },
+          MaxPauseMs: maxPauseOf(flags['max-pause']),
+        },
       },
-      flags['max-pause'],
     );
-    const Schedule = oneArgument(rest, 'a cron schedule, for example "0 3 * * *"');
-    const settings = [
-      ...(Volumes ? ['Volumes'] : []),
-      ...(Volumes?.All ? ['Volumes.All'] : []),
-      ...(flags.stack?.length ? ['Volumes.Stacks'] : []),
-      ...(flags.exclude?.length ? ['Volumes.Excluded'] : []),
-      ...(flags.verify ? ['VerifySchedule'] : []),
-      ...(flags.profile ? ['CredentialsProfile'] : []),
-      ...(flags['virtual-hosted'] ? ['VirtualHosted'] : []),
-    ];
-    await requireSettings(engine, PATH, settings, IMPLIED_BY);
-    await engine.post(PATH, {
-      Volumes,
-      Schedule,
-      Target: flags.to,
-      PassphraseSecret: flags['passphrase-secret'] ?? '',
-      Endpoint: flags.endpoint ?? '',
-      Region: flags.region ?? '',
-      CredentialsSecret: flags['credentials-secret'] ?? '',
-      CredentialsProfile: flags.profile ?? '',
-      VirtualHosted: flags['virtual-hosted'] ?? false,
-      CASecret: flags['ca-secret'] ?? '',
-      VerifySchedule: flags.verify ?? '',
-      TimeZone: flags['time-zone'] ?? '',
-      KeepCount: positiveInteger('--keep', flags.keep),
-      KeepForMs: positiveInteger('--keep-days', flags['keep-days']) * DAY_MS,
-    });
     const stored = await engine.get<BackupJson>(PATH);
-    if (flags.to.startsWith('restic:'))
+    for (const [title, text] of settingLines(stored)) printLine(`${title}: ${text}`);
+    if (flags.to?.startsWith('restic:'))
       printLine('make sure that restic is installed on every manager');
     printLine(
       stored.Suspended
@@ -161,25 +160,19 @@ const schedule = command({
   },
 });
 
-function volumeSettings(
-  selection: Required<NonNullable<BackupJson['Volumes']>>,
-  maxPause: string | undefined,
-) {
-  const { Selected, Labeled, All, Stacks, Excluded } = selection;
-  if (Selected.length + Stacks.length === 0 && !Labeled && !All) {
-    if (maxPause !== undefined || Excluded.length > 0) {
-      throw new UsageError(
-        `${maxPause === undefined ? '--exclude' : '--max-pause'} requires --volume, --labeled-volumes, --stack or --all-volumes`,
-      );
-    }
-    return undefined;
-  }
-  const MaxPauseMs = maxPause === undefined ? 0 : Math.ceil(parseDuration(maxPause) ?? 0);
-  if (maxPause !== undefined && MaxPauseMs <= 0)
-    throw new UsageError(
-      `invalid --max-pause "${maxPause}": expected a duration such as 30s or 5m`,
-    );
-  return { ...selection, MaxPauseMs };
+/** Parses a limit of the retention. 0 means no limit. */
+function limitOf(flag: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  return text === 'all' ? 0 : positiveInteger(flag, text);
+}
+
+/** Parses `--max-pause`. 0 selects the default. */
+function maxPauseOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const maxPauseMs = Math.ceil(parseDuration(text) ?? 0);
+  if (text !== '' && maxPauseMs <= 0)
+    throw new UsageError(`invalid --max-pause "${text}": expected a duration such as 30s or 5m`);
+  return maxPauseMs;
 }
 
 async function warnOfOmissions(engine: Engine, schedule: BackupJson): Promise<void> {

@@ -5,7 +5,7 @@ import { systemClock } from '../../shared/io/system.ts';
 import { joinHostPort } from '../../shared/model/network/host-port.ts';
 import { parseAddress } from '../../shared/net/address.ts';
 import { CONTROL_PORT } from '../../shared/process/manager-start.ts';
-import { UsageError } from '../command-line/arguments.ts';
+import { switchOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { follow } from '../follow/io/follow.ts';
@@ -53,10 +53,10 @@ export const clusterUpdate = command({
     'shoal cluster update --token-api',
   ],
   async run({ engine, flags }) {
-    const mesh = switchOf('mesh', flags.mesh, flags['no-mesh']);
-    const tokenApi = switchOf('token-api', flags['token-api'], flags['no-token-api']);
-    const dashboard = switchOf('dashboard', flags.dashboard, flags['no-dashboard']);
-    const imageChecks = switchOf('image-checks', flags['image-checks'], flags['no-image-checks']);
+    const mesh = enabledOf(switchOf(flags, 'mesh'));
+    const tokenApi = enabledOf(switchOf(flags, 'token-api'));
+    const dashboard = enabledOf(switchOf(flags, 'dashboard'));
+    const imageChecks = enabledOf(switchOf(flags, 'image-checks'));
     if (!(mesh || tokenApi || dashboard || imageChecks))
       throw new UsageError(
         '"cluster update" requires --dashboard, --token-api, --mesh or --image-checks, or their --no- forms',
@@ -91,9 +91,8 @@ async function reportImageChecks(engine: Engine, isOn: boolean): Promise<void> {
   printLine(`The daily check for newer images is ${isOn ? 'on' : 'off'}.`);
 }
 
-function switchOf(name: string, isOn = false, isOff = false) {
-  if (isOn && isOff) throw new UsageError(`--${name} cannot be combined with --no-${name}`);
-  return isOn || isOff ? { Enabled: isOn } : undefined;
+function enabledOf(Enabled: boolean | undefined) {
+  return Enabled === undefined ? undefined : { Enabled };
 }
 
 /** Reports the result of the requested changes. A setting that the user has not changed is undefined. */

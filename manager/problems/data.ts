@@ -21,7 +21,6 @@ import { hasStarted, type LocationView, nameOf } from '../model/volumes/location
 import { volumesOfTask } from '../safety/written-data.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
-import { allVolumesCommand } from './backup-advice.ts';
 import {
   type Evaluation,
   type Facts,
@@ -91,7 +90,7 @@ export function backupMissing({ view, nowMs, adjust }: Facts, service: Service):
   const cause = `no backup covers ${names.length === 1 ? 'volume' : 'the volumes'} ${names.sort().join(', ')}`;
   const dueMs = adjust(service.meta?.createdAtMs ?? 0) + NEW_DATA_MS;
   const remedy = spec?.backupSchedule?.target && {
-    remedy: `run "${allVolumesCommand(spec.backupSchedule)}". For data that you can lose, add --exclude ${names[0]}`,
+    remedy: `run "shoal backup schedule --all-volumes". For data that you can lose, add --exclude ${names[0]}`,
   };
   return {
     cause,

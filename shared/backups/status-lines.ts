@@ -26,16 +26,10 @@ export function backupLines(
   omitted: readonly string[],
   problems: readonly ProblemJson[],
 ): string[][] {
-  const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs, Status } = backup;
-  const limits = [
-    ...(KeepCount > 0 ? [`the last ${KeepCount}`] : []),
-    ...(KeepForMs > 0 ? [`the last ${KeepForMs / DAY_MS} days`] : []),
-  ];
+  const { Status } = backup;
   return [
     ...(backup.Suspended ? [['SUSPENDED', SUSPENDED_TEXT]] : []),
-    ['schedule', `${Schedule} ${TimeZone || 'UTC'}`],
-    ['target', Endpoint === '' ? Target : `${Target} at ${Endpoint}`],
-    ['retention', limits.join(', within ') || 'all'],
+    ...scheduleLines(backup),
     [
       'last backup',
       Status.MadeAtMs === 0
@@ -56,6 +50,11 @@ export function backupLines(
   ];
 }
 
+/** Returns pairs of a title and a text that describe when, where and what the schedule backs up. */
+export function settingLines(backup: BackupJson): string[][] {
+  return [...scheduleLines(backup), ['volumes', selectionText(backup)]];
+}
+
 /** Returns why a backup has not started or cannot pause a task, or undefined if nothing delays it. */
 export function delayText({ Status: { Run } }: BackupJson): string | undefined {
   if (Run?.Obstacle) return printable(Run.Obstacle);
@@ -63,18 +62,33 @@ export function delayText({ Status: { Run } }: BackupJson): string | undefined {
   return `waiting for the reboot or upgrade of ${printable(Run.AwaitedNode)}: see "shoal cluster maintenance"`;
 }
 
-function volumeLines({ Volumes: settings, Status: { Volumes: last } }: BackupJson): string[][] {
-  if (!settings) return [];
-  const { All, Stacks = [], Selected, Labeled, Excluded = [] } = settings;
+function scheduleLines(backup: BackupJson): string[][] {
+  const { Schedule, TimeZone, Target, Endpoint, KeepCount, KeepForMs } = backup;
+  const limits = [
+    ...(KeepCount > 0 ? [`the last ${KeepCount}`] : []),
+    ...(KeepForMs > 0 ? [`the last ${KeepForMs / DAY_MS} days`] : []),
+  ];
+  return [
+    ['schedule', `${Schedule} ${TimeZone || 'UTC'}`],
+    ['target', Endpoint === '' ? Target : `${Target} at ${Endpoint}`],
+    ['retention', limits.join(', within ') || 'all'],
+  ];
+}
+
+function selectionText({ Volumes }: BackupJson): string {
+  if (!Volumes) return 'none';
+  const { All, Stacks = [], Selected, Labeled, Excluded = [] } = Volumes;
   const included = [
     ...(All ? ['all'] : []),
     ...Stacks.map((stack) => `stack ${stack}`),
     ...Selected,
     ...(Labeled ? ['labeled volumes'] : []),
   ].join(', ');
-  const selection = printable(
-    Excluded.length === 0 ? included : `${included} except ${Excluded.join(', ')}`,
-  );
+  return printable(Excluded.length === 0 ? included : `${included} except ${Excluded.join(', ')}`);
+}
+
+function volumeLines(backup: BackupJson): string[][] {
+  const [selection, last] = [selectionText(backup), backup.Status.Volumes];
   return [
     [
       'volumes',

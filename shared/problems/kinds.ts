@@ -215,7 +215,7 @@ const TABLE = {
       'The service has a volume that is not included in the scheduled backups, and that you have not explicitly excluded from them. The severity rises to warning when the service is one day old. Shoal does not report this problem for [temporary stacks](../guides/releases.md#temporary-stacks).',
     delayMs: 0,
     remedy:
-      'store a passphrase with "shoal secret create backup-key FILE", and run "shoal backup schedule @daily --to TARGET --passphrase-secret backup-key --keep 14 --all-volumes"',
+      'store a passphrase with "shoal secret create backup-key FILE", and run "shoal backup schedule @daily --to TARGET --passphrase-secret backup-key"',
   },
   'group-not-spread': {
     subject: 'service',

@@ -72,7 +72,7 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
     message: /ledger on h2: .*--max-pause/,
   });
   t.is(await state(), 'running');
-  await schedule('--all-volumes', '--volume', 'absent');
+  await schedule('--all-volumes', '--volume', 'absent', '--max-pause', '10m');
   await t.throwsAsync(cluster.shoal(manager, 'backup', 'now'), {
     message: /volume absent: not found/,
   });
@@ -117,7 +117,7 @@ test.serial('scheduled backups copy the volumes of all nodes at one point in tim
   t.is(await cluster.ok(worker, 'volume ls -q'), 'ledger\nlog\nrestored\nrestored-log');
 
   await cluster.ok(worker, `run --rm --pull never -v ledger:/data -w /data ${IMAGE} rm a m`);
-  await schedule();
+  await schedule('--no-all-volumes', '--volume-rm', 'absent');
   await cluster.shoal(manager, 'backup', 'now');
   t.true((await readdir(target)).includes(name));
   const status = await cluster.shoal(manager, 'backup', 'status');

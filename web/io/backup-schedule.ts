@@ -1,8 +1,8 @@
+import { changeSchedule, type ScheduleChange } from '../../shared/backups/schedule-change.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { FileJson } from '../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { base64Of } from '../../shared/text/base64.ts';
-import { type ScheduleValues, scheduleRequest } from '../backup-schedule.ts';
 import { get, post, remove } from './api.ts';
 
 const PATH = 'cluster/backup-schedule';
@@ -18,18 +18,16 @@ export async function loadSchedule(): Promise<Readonly<{ backup: BackupJson; sec
  * The managers refuse that removal if the schedule was stored after all.
  */
 export async function saveSchedule(
-  values: ScheduleValues,
+  change: ScheduleChange,
   newSecrets: ReadonlyMap<string, string>,
 ): Promise<void> {
-  // The settings that the form does not show can have changed since it was opened.
-  const request = scheduleRequest(await get<BackupJson>(PATH), values);
   const created: string[] = [];
   try {
     for (const [Name, text] of newSecrets) {
       await post('secrets/create', { Name, Data: base64Of(new TextEncoder().encode(text)) });
       created.push(Name);
     }
-    await post(PATH, request);
+    await changeSchedule({ read: () => get(PATH), write: (body) => post(PATH, body) }, change);
   } catch (error) {
     const removals = created.map((name) =>
       remove(`secrets/${name}`).then(

@@ -1,7 +1,8 @@
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
+import { targetKind } from '../../shared/backups/schedule-change.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
-import { freeName, scheduleValues, targetKind } from '../backup-schedule.ts';
+import { freeName, scheduleChange, scheduleValues } from '../backup-schedule.ts';
 import { loadSchedule, saveSchedule } from '../io/backup-schedule.ts';
 import { Dialog, field } from './dialog.ts';
 import { checkField, Form, secretInput, useField } from './form.ts';
@@ -64,7 +65,7 @@ function Fields({
         ? added('backup-credentials', `${keyId.value.trim()}:${key.value.trim()}`)
         : credentialsSecret.value,
     };
-    await saveSchedule(values, newSecrets);
+    await saveSchedule(scheduleChange(backup, values), newSecrets);
   };
   const secretChoice = (binding: object, without: string) =>
     h(
@@ -121,7 +122,11 @@ function Fields({
       'Backups to keep',
       h('input', { ...keep, type: 'number', min: 1, placeholder: 'no limit' }),
     ),
-    checkField('Back up all volumes that hold data', allVolumes, setAllVolumes),
+    checkField(
+      'Back up all volumes that hold data (host paths are not backed up)',
+      allVolumes,
+      setAllVolumes,
+    ),
     hasNewPassphrase &&
       h(
         'p',

@@ -1,3 +1,5 @@
+import { changeSchedule } from '../../../shared/backups/schedule-change.ts';
+import type { BackupJson } from '../../../shared/docker/api/backup.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { labelSecrets, withLabelSecrets } from '../../../shared/model/secret/versions.ts';
@@ -146,7 +148,11 @@ async function updateBackupSchedule(
   if (fields.length === 0) return false;
   printLine('Updating the backup schedule');
   const changes = Object.fromEntries(fields.map((field) => [field, name]));
-  await repeat(() => engine.post(path, { ...schedule, ...changes }));
+  const api = {
+    read: () => engine.getForUpdate<BackupJson>(path),
+    write: (body: object) => engine.post(path, body),
+  };
+  await repeat(() => changeSchedule(api, changes));
   if (fields.includes('PassphraseSecret')) {
     warn(
       'the existing backups open only with the previous passphrase, which the cluster no longer stores. Keep it until they have expired, and run "shoal backup now" to get a backup with the new one',

@@ -342,7 +342,9 @@ export const CLUSTER: Section = {
       id: 'BackupScheduleUpdate',
       summary: 'Replace the backup schedule',
       role: 'admin',
-      body: { schema: SCHEDULE },
+      description:
+        'To change a single setting, read the schedule, and send it with the change and with the settings that you read as `Previous`. If `Previous` is no longer the stored schedule, the request fails with status 412.',
+      body: { schema: withFields(SCHEDULE, { 'Previous?': SCHEDULE }) },
       responses: DONE,
     },
     'POST /cluster/backup-schedule/run': {

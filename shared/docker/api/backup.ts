@@ -7,13 +7,16 @@ export type BackupJson = Readonly<{
   Region: string;
   PassphraseSecret?: string;
   CredentialsSecret?: string;
+  CredentialsProfile?: string;
   VirtualHosted?: boolean;
+  CASecret?: string;
   Volumes?: Readonly<{
     Selected: readonly string[];
     Labeled: boolean;
     All?: boolean;
     Stacks?: readonly string[];
     Excluded?: readonly string[];
+    MaxPauseMs?: number;
   }>;
   KeepCount: number;
   KeepForMs: number;

@@ -86,7 +86,7 @@ test('a schedule names the data that it leaves out', (t) => {
     `not backed up: volume ${UPLOADS} (blog_web:./uploads): not selected`,
     'not backed up: volume blog_db (blog_web:db): not selected',
     ...others,
-    'to back up all volumes, add --all-volumes to "shoal backup schedule"',
+    'to back up all volumes, run "shoal backup schedule --all-volumes"',
   ]);
   const excluded = ['blog_web:./uploads', 'blog_web:uploads'];
   t.deepEqual(coverageWarnings(schedule(...excluded), overviewOf({ all: true, excluded })), [

@@ -8,10 +8,3 @@ test('requireSettings() names the fields that an older daemon would ignore', asy
     message: 'this manager does not support the setting AccessLog: upgrade it',
   });
 });
-
-test('requireSettings() infers support for an omitted field from another field', async (t) => {
-  const check = (current: object) =>
-    requireSettings({ get: async () => current }, '/', ['Volumes'], { Volumes: 'VirtualHosted' });
-  await t.notThrowsAsync(check({ VirtualHosted: false }));
-  await t.throwsAsync(check({}), { message: /setting Volumes/ });
-});

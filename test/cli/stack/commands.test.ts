@@ -392,3 +392,19 @@ test.serial('a backup schedule stores --max-pause in milliseconds', async (t) =>
   t.regex(await shoal('backup', 'status', '--format', 'json'), /"MaxPauseMs": ?90000\b/);
   await shoal('backup', 'off');
 });
+
+test.serial(
+  'concurrent changes of a new backup schedule keep its defaults and each other',
+  async (t) => {
+    const schedule = (...args: string[]) => shoal('backup', 'schedule', ...args);
+    const created = await schedule('0 3 1 1 *', '--to', folder, '--passphrase-secret', 'pause-key');
+    t.regex(created, /^retention: the last 14\nvolumes: all$/m);
+    await Promise.all([
+      schedule('0 4 1 1 *'),
+      schedule('--exclude', 'a'),
+      schedule('--keep', 'all'),
+    ]);
+    t.regex(await schedule(), /0 4 1 1 \*.*retention: all\nvolumes: all except a$/ms);
+    await shoal('backup', 'off');
+  },
+);

@@ -179,8 +179,9 @@ const backups: Guide = {
   name: 'backups',
   // Other guides remove their volumes concurrently.
   replace: [
-    ['--keep 14 --all-volumes', '--keep 14 --volume uploads'],
+    ['--passphrase-secret backup-key', '--passphrase-secret backup-key --volume uploads'],
     ['0 3 * * *', '0 3 29 2 *'],
+    ['0 4 * * *', '0 4 29 2 *'],
     [/shoal-volume-k3x9-uploads\S+/g, "$(shoal backup ls | grep -o 'shoal-volume-[^ ]*')"],
     [/(?=shoal backup (?:verify|create cluster|restore \$))/g, 'SHOAL_PASSPHRASE=horse '],
   ],

@@ -33,7 +33,7 @@ const SCHEDULE = 'backup schedule @yearly --to /backups --passphrase-secret key'
 
 async function schedule({ shoal }: RemedyHost, flags = '') {
   await shoal('secret create key -');
-  await shoal(SCHEDULE + flags);
+  await shoal(SCHEDULE + flags + (flags.includes('--all-volumes') ? '' : ' --no-all-volumes'));
 }
 
 /** Ends the running tasks, as their programs would. */

@@ -1,5 +1,6 @@
 import { retryConflicts } from '../../../../shared/async/retry-conflicts.ts';
 import { withAccepted } from '../../../../shared/backups/names.ts';
+import { SCHEDULE_CHANGED_STATUS } from '../../../../shared/backups/schedule-change.ts';
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../../../shared/backups/wire.ts';
 import { UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import {
@@ -27,6 +28,7 @@ import {
 } from '../../../../shared/json/codec.ts';
 import { isObject } from '../../../../shared/json/fields.ts';
 import { DEFAULT_HOST_POOL } from '../../../../shared/model/cluster/host-pool.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { publicKey } from '../../../image/trust/io/public-key.ts';
 import {
@@ -248,18 +250,27 @@ async function backupSchedule(deps: Deps, call: Call): Promise<Reply> {
   });
 }
 
-/** Sets the backup schedule. An empty target disables scheduled backups. Any other change keeps a suspension. */
+/**
+ * Sets the backup schedule. An empty target disables scheduled backups. Any other change keeps a suspension. With
+ * `Previous`, the request fails unless those are the stored settings, so that it does not undo a concurrent change.
+ */
 async function setBackupSchedule(deps: Deps, call: Call): Promise<Reply> {
-  const given = scheduleJson.decode(await call.json(), '');
-  await changeCluster(deps, call, ({ backupSchedule: before }) => ({
-    backupSchedule: {
-      ...given,
-      requests: before?.requests ?? 0,
-      pruneRequests: before?.pruneRequests,
-      suspended: given.target !== '' && before?.suspended === true,
-      accepted: given.target === '' ? [] : (before?.accepted ?? []),
-    },
-  }));
+  const body = await call.json();
+  const given = scheduleJson.decode(body, '');
+  const previous = maybe(scheduleJson).decode(isObject(body) ? body.Previous : null, 'Previous');
+  await changeCluster(deps, call, ({ backupSchedule: before = BackupSchedule.fromPartial({}) }) => {
+    if (previous && !sameValue(scheduleJson.encode(previous), scheduleJson.encode(before)))
+      throw new HttpError(SCHEDULE_CHANGED_STATUS, 'the backup schedule has changed: try again');
+    return {
+      backupSchedule: {
+        ...given,
+        requests: before.requests,
+        pruneRequests: before.pruneRequests,
+        suspended: given.target !== '' && before.suspended,
+        accepted: given.target === '' ? [] : before.accepted,
+      },
+    };
+  });
   return empty();
 }
 

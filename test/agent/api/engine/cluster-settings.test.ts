@@ -12,3 +12,16 @@ test('concurrent changes of the cluster settings are all applied', async (t) => 
     json: { HTTPPort: 8080, HTTPSPort: 8443 },
   });
 });
+
+test('a backup schedule is not stored over one that its client has not read', async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  const PATH = '/cluster/backup-schedule';
+  const post = (path: string, body: object) => httpJson(host.socketPath, 'POST', path, body);
+  await post('/secrets/create', { Name: 'key', Data: btoa('correct horse') });
+  const { json: Previous } = await httpJson(host.socketPath, 'GET', PATH);
+  const schedule = { Target: '/backups', PassphraseSecret: 'key', Previous };
+  t.true((await post(PATH, { ...schedule, KeepCount: 1 })).status < 300);
+  t.like(await post(PATH, { ...schedule, KeepCount: 2 }), { status: 412 });
+  t.like(await httpJson(host.socketPath, 'GET', PATH), { json: { KeepCount: 1 } });
+});
