@@ -24,6 +24,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `git|stacks/${NAME}/git`,
     `services/${NAME}(/logs|/autoscale|/explain|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,
+    `containers/${NAME}/(written-files|hidden-files)`,
     `nodes/${NAME}`,
     `stacks/${NAME}/releases(/\\d+)?`,
     `stacks/${NAME}/values`,
