@@ -8,6 +8,7 @@ import { backupText } from '../backup/backup.ts';
 import { coverageWarnings, omittedLines } from '../backup/coverage-text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { runBackup, runPrune } from '../backup/io/run-backup.ts';
+import { changeRecovery, readRecovery } from '../backup/recovery/io/progress.ts';
 import { oneArgument, positiveInteger, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -263,6 +264,28 @@ const resume = command({
   },
 });
 
+const release = command({
+  name: 'release',
+  about:
+    'Start services that are held after "shoal backup restore" of a cluster. Restore their data first, because they can otherwise start with empty volumes',
+  takes: '[SERVICE...]',
+  flags: { all: { about: 'Release all services that the restore has held' } },
+  examples: ['shoal backup release shop_db', 'shoal backup release --all'],
+  async run({ engine, flags, rest }) {
+    if (Boolean(flags.all) === rest.length > 0)
+      throw new UsageError('this command requires either the names of services or --all');
+    const { Held } = await readRecovery(engine);
+    for (const Name of flags.all ? Held.map((one) => one.Name) : rest) {
+      const held = Held.find((one) => one.Name === Name || one.ID === Name);
+      if (held === undefined) throw new Error(`no service ${Name} is held`);
+      if (held.Reason !== '')
+        throw new Error(`a recovery holds the service ${Name}: run "shoal backup recover" again`);
+      await changeRecovery(engine, { Action: 'release', Name: held.ID });
+      printLine(printable(`released service ${held.Name}`));
+    }
+  },
+});
+
 const off = command({
   name: 'off',
   about: 'Disable scheduled backups. Existing backups are kept',
@@ -282,6 +305,7 @@ export const backup: Group = {
     ls,
     verify,
     restore,
+    release,
     recover,
     prune,
     accept,

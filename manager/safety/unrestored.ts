@@ -1,4 +1,4 @@
-// Keeps a service from mounting a volume that a recovery has not restored yet. It would start empty, and block the restore.
+// Keeps a service from mounting a volume that is not restored yet. It would start empty, and block the restore.
 import type { Service, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import type { ReadView } from '../store/types.ts';
 import { permissionFor } from './write-gate.ts';
@@ -10,15 +10,19 @@ export function unrestoredMount(
   spec: ServiceSpec | undefined,
   live: Service | undefined,
 ): string | undefined {
-  if (view.cluster()?.recovery?.isFinished !== false) return undefined;
+  const mounted = volumesOf(live?.spec);
+  const added = volumesOf(spec).filter((name) => !mounted.includes(name));
+  if (added.length === 0) return undefined;
   const isHeld = live?.hold !== undefined;
   if (permissionFor('transfer', { phase: 'switching', mountsNewContent: false, isHeld }))
     return undefined;
-  const held = [...view.all('service')].flatMap((one) => (one.hold ? volumesOf(one.spec) : []));
-  const mounted = volumesOf(live?.spec);
-  const volume = volumesOf(spec).find((name) => held.includes(name) && !mounted.includes(name));
-  return (
-    volume &&
-    `volume ${volume} may not be restored yet: finish the recovery with "shoal backup recover" first`
-  );
+  for (const { hold, spec: held } of view.all('service')) {
+    const volume = hold && volumesOf(held).find((name) => added.includes(name));
+    if (!volume) continue;
+    const remedy = hold.reason
+      ? 'finish the recovery with "shoal backup recover"'
+      : `restore it and run "shoal backup release ${held?.name}"`;
+    return `volume ${volume} may not be restored yet: ${remedy} first`;
+  }
+  return undefined;
 }

@@ -93,6 +93,7 @@ export const FIELDS = {
   'data-retired': { source: 'string', current: 'string', node: 'string' },
   'held-for-replacement': { volume: 'string', problem: 'string?' },
   'held-for-recovery': { hold: 'string?' },
+  'held-after-restore': {},
   'rule-unmet': { rule: RULES, nodes: 'number', subject: 'string?' },
   'on-nodes': { nodes: 'number', cause: 'reason' },
 

@@ -101,6 +101,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     hold === undefined
       ? 'held for recovery'
       : `held for recovery: ${hold} (to continue, run "shoal backup recover")`,
+  'held-after-restore': () =>
+    'held since the cluster was restored (restore the data of the service, and run "shoal backup release")',
   'rule-unmet': ({ rule, nodes, subject }) => RULE_TEXTS[rule](nodesText(nodes), subject),
   'on-nodes': ({ nodes, cause }) => `${nodesText(nodes)}: ${reasonText(cause)}`,
 

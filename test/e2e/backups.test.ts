@@ -141,6 +141,10 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
     first,
     `service create -q --name web --replicas 2 --no-resolve-image ${IMAGE} sleep 1d`,
   );
+  await cluster.ok(
+    first,
+    `service create -d --name db --replicas 0 --no-resolve-image --mount src=db,dst=/data ${IMAGE}`,
+  );
   // The project is hidden from the host, so its file is shipped. The file is too large for the Raft log.
   const [project, data] = [join(folder, 'app'), randomBytes(100_000)];
   await mkdir(project);
@@ -199,7 +203,7 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   t.is(restored.match(/^loaded (image|shipped files) /gm)?.length, 3, restored);
   const repeated = await cluster.shoal(second, ...restore, '--images-only');
   t.is(repeated.match(/^already present/gm)?.length, 4, repeated);
-  t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'app_web\nweb');
+  t.is(await cluster.ok(second, 'service ls --format', '{{.Name}}'), 'app_web\ndb\nweb');
   t.regex(await cluster.ok(second, 'secret ls --format', '{{.Name}}'), /^backup-key$/m);
   t.is(await cluster.ok(second, 'run --rm --network none --pull never app:1 cat /version'), 'new');
   await cluster.ok(second, 'node rm -f', first.name);
@@ -223,10 +227,13 @@ test.serial('a scheduled backup restores the cluster on a new host', async (t) =
   t.regex(await cluster.shoal(second, 'backup', 'schedule', ...again), /suspended/);
   await t.throwsAsync(cluster.shoal(second, 'backup', 'now'), { message: /backup resume/ });
   t.deepEqual(await readdir(target), stored);
+  t.regex(restored, /do not start without it: db\. /);
+  await t.throwsAsync(cluster.shoal(second, 'backup', 'resume'), { message: /backup release db/ });
+  t.regex(await cluster.shoal(second, 'backup', 'release', '--all'), /^released service db$/m);
   await cluster.shoal(second, 'backup', 'resume');
   await cluster.shoal(second, 'backup', 'now');
   t.is((await readdir(target)).length, stored.length + 2, 'no layer is stored again');
-  await cluster.ok(second, 'service rm app_web');
+  await cluster.ok(second, 'service rm app_web db');
 
   await writeFile(passphrase, 'another passphrase\n');
   t.regex(

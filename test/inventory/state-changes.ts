@@ -158,7 +158,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     notSearched: 'No manager takes part. The tests of the agent cover it.',
   },
   'recover a cluster': {
-    commands: list('backup recover, backup restore cluster'),
+    commands: list('backup recover, backup restore cluster, backup release'),
     routes: list('POST /cluster/recovery, POST /cluster/restore, POST /cluster/drill'),
     gates: ['recovery', 'stop'],
     notSearched: 'It gives up the writes since the backup. The simulation of operations covers it.',

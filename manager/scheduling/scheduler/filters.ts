@@ -87,7 +87,10 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   const { drillObstacle: obstacle, hold } = options;
   if (obstacle !== undefined)
     filters.unshift(rejectAll(`drill ${obstacle}`, { code: 'not-in-drill', obstacle }));
-  if (hold !== undefined) filters.unshift(rejectAll('hold', { code: 'held-for-recovery' }));
+  if (hold !== undefined)
+    filters.unshift(
+      rejectAll('hold', hold === '' ? holdReason(hold) : { code: 'held-for-recovery' }),
+    );
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
@@ -366,4 +369,9 @@ function maxReplicasFilter(serviceId: string, limit: number): Filter {
     explain: unmet('max-replicas'),
     detail: () => ({ code: 'max-replicas', limit }),
   };
+}
+
+/** Returns why the tasks of a held service wait. `hold` is `Service.hold.reason`. */
+export function holdReason(hold: string): Reason {
+  return hold === '' ? { code: 'held-after-restore' } : { code: 'held-for-recovery', hold };
 }

@@ -11,7 +11,7 @@ import type { AffinityRule } from './affinity.ts';
 import type { Domain } from './candidate-index.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { type Filter, type NodeInfo, passesAll } from './filter.ts';
-import { type FilterOptions, filtersOf } from './filters.ts';
+import { type FilterOptions, filtersOf, holdReason } from './filters.ts';
 import { chooseGeneric } from './generic.ts';
 import { NodeIndexes } from './node-indexes.ts';
 import { Overlay } from './overlay.ts';
@@ -256,7 +256,7 @@ export class Planner {
     const [first] = group.tasks;
     if (first === undefined) return [];
     const hold: Reason | undefined =
-      group.hold === undefined ? group.dataHold : { code: 'held-for-recovery', hold: group.hold };
+      group.hold === undefined ? group.dataHold : holdReason(group.hold);
     if (hold !== undefined) {
       const refusal = refusalFor(hold);
       return group.tasks.map((task) => ({ kind: 'wait', task, group, ...refusal }));

@@ -8,6 +8,7 @@ import { drillActions } from '../../api/control/backups/drill.ts';
 import { restoredObjects } from '../../api/control/backups/restored.ts';
 import { bootstrapObjects } from '../../api/control/cluster/bootstrap.ts';
 import { beginRecovery } from '../../api/recovery/begin.ts';
+import { holdServicesWithData } from '../../api/recovery/hold-restored.ts';
 import { abandonActions } from '../../operations/maintenance/actions.ts';
 import type { ConsensusStart } from '../../raft/io/start.ts';
 import { distrustActions } from '../../scheduling/volumes/recovery.ts';
@@ -64,6 +65,9 @@ export function restoreCluster(
     const context = { nowMs: deps.clock.now(), newId: () => newId(random) };
     const actions = beginRecovery(store, recovery, context);
     apply(deps, 'hold the services of the restored cluster', store.index + 1, actions);
+  } else {
+    const holds = holdServicesWithData(store);
+    if (holds.length > 0) apply(deps, 'hold the services that have data', store.index + 1, holds);
   }
   return { kind: 'bootstrap', member: memberOf(start, raftId), index: store.index };
 }

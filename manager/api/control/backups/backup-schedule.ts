@@ -115,7 +115,7 @@ function checkNoHold(store: Pick<ReadView, 'all'>): void {
   for (const { hold, spec } of store.all('service')) {
     if (hold === undefined) continue;
     throw precondition(
-      `cannot start backups while the service ${spec?.name} waits for its data: run "shoal backup recover" again, or remove the service`,
+      `cannot start backups while the service ${spec?.name} waits for its data: ${hold.reason ? 'run "shoal backup recover" again' : `restore the data and run "shoal backup release ${spec?.name}"`}, or remove the service`,
     );
   }
 }

@@ -61,6 +61,11 @@ function actionsOf(
   { action, name, reason }: ChangeRecoveryRequest,
 ): StoreAction[] {
   const { store } = deps;
+  if (action === 'release') {
+    const service = find(store, 'service', name);
+    // A restore without a recovery holds services without a reason, and replaces no nodes.
+    if (!service.hold?.reason) return holdActions(service, undefined);
+  }
   const { recovery } = recoveryOf(store);
   if (recovery.replacements.length === 0)
     throw precondition('the new nodes have not replaced the lost ones yet');

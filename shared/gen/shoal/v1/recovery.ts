@@ -29,7 +29,7 @@ export interface NodeReplacement {
 
 /** Keeps the tasks of a service pending until its data and its image are restored. */
 export interface RecoveryHold {
-  /** What the service waits for. */
+  /** What the service waits for. Empty after a restore without a recovery, when only a user releases the service. */
   reason: string;
   /** True once the service's constraints name the new nodes. */
   hasNewNodes: boolean;

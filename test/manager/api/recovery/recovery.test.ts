@@ -8,6 +8,7 @@ import { explainService } from '../../../../manager/api/control/services/explain
 import { createService } from '../../../../manager/api/control/services/services.ts';
 import { beginRecovery } from '../../../../manager/api/recovery/begin.ts';
 import { withNewNodes } from '../../../../manager/api/recovery/constraints.ts';
+import { holdServicesWithData } from '../../../../manager/api/recovery/hold-restored.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import {
@@ -49,7 +50,12 @@ function newNode(id: string, address = '10.0.0.9'): Node {
 }
 
 /** Runs the services on two nodes, and then restores that state with the new nodes a and b. */
-async function restored(t: ExecutionContext, specs: readonly Spec[], hasRecords = true) {
+async function restored(
+  t: ExecutionContext,
+  specs: readonly Spec[],
+  hasRecords = true,
+  isRecovery = true,
+) {
   const cluster = await SimulatedCluster.start({ nodes: 2 });
   t.teardown(() => cluster.stopLeading());
   const { store, writer, random, consensus, clock } = cluster.fixture;
@@ -74,7 +80,11 @@ async function restored(t: ExecutionContext, specs: readonly Spec[], hasRecords 
   const own = { nodeId: 'own', advertiseAddress: 'own:2377', raftAdvertiseAddress: 'own:7946' };
   await writer.write(restoredObjects(store, own, 'raft', 'own'));
   const context = { nowMs: cluster.nowMs, newId: () => newId(random) };
-  await writer.write(beginRecovery(store, { backup: 'b', untilMs: 0, nodes: 2 }, context));
+  await writer.write(
+    isRecovery
+      ? beginRecovery(store, { backup: 'b', untilMs: 0, nodes: 2 }, context)
+      : holdServicesWithData(store),
+  );
   await writer.write([
     removeAction('node', 'own'),
     ...['a', 'b'].map((id) => createAction('node', newNode(id))),
@@ -234,4 +244,28 @@ test('no other service can mount a volume before its service is released', async
   await create('unrelated', { image: 'a:1' });
   await change({ action: 'release', name: ids[0] ?? '' });
   await t.notThrowsAsync(create('reader', DATA));
+});
+
+test('a restore without a recovery holds the services with data until each is released', async (t) => {
+  const mounting = (mount: object): Spec => ({
+    mode: { $case: 'global', value: {} },
+    task: { container: { image: 'a:1', mounts: [{ type: 'volume', target: '/data', ...mount }] } },
+  });
+  const specs = [
+    mounting({ source: 'data' }),
+    mounting({ source: 'data', readOnly: true }),
+    mounting({ type: 'bind', source: '/srv/files' }),
+    mounting({ source: 'settings', readOnly: true }),
+    mounting({ type: 'bind', source: '/var/run/docker.sock' }),
+    mounting({ type: 'tmpfs' }),
+  ];
+  const { cluster, ids, change, assigned } = await restored(t, specs, true, false);
+  const [writer = ''] = ids;
+  const started = () => ids.map((id) => assigned().some(({ serviceId }) => serviceId === id));
+  await cluster.run(3000);
+  t.deepEqual(started(), [false, false, false, true, true, true]);
+  t.regex(JSON.stringify(explainService(cluster.fixture, writer).tasks), /shoal backup release/);
+  await change({ action: 'release', name: writer });
+  await cluster.run(3000);
+  t.deepEqual(started(), [true, false, false, true, true, true]);
 });
