@@ -2,6 +2,7 @@
 
 import { cpus } from 'node:os';
 import { within } from '../../shared/async/within.ts';
+import type { PressureSettings } from '../../shared/disk/pressure.ts';
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { newId } from '../../shared/ids.ts';
@@ -13,7 +14,6 @@ import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { taskLogInodes } from '../host/disk/limits.ts';
-import type { PressureSettings } from '../host/disk/pressure.ts';
 import { CONTAINERD, FILE_TOOL, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
 import { StartLimit } from '../host/process/start-limit.ts';

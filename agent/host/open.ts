@@ -1,12 +1,12 @@
 // Registers the containerd client, the helper for container files and the check of free space as components.
 
+import type { PressureSettings } from '../../shared/disk/pressure.ts';
 import { systemClock as clock } from '../../shared/io/system.ts';
 import type { Log } from '../../shared/log.ts';
 import { provide, token } from '../../shared/process/open.ts';
 import { ContainerdClient } from './containerd/io/containerd.ts';
 import { FreeSpace } from './disk/free-space.ts';
 import { diskSpace } from './disk/io/disk-space.ts';
-import type { PressureSettings } from './disk/pressure.ts';
 import { FileTool } from './file-tool/io/file-tool.ts';
 import type { Lifetime } from './process/lifetime.ts';
 

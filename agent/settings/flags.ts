@@ -1,3 +1,4 @@
+import type { PressureSettings } from '../../shared/disk/pressure.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
 import type { GenericResource } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLAN_KINDS, type PlanKind } from '../../shared/maintenance/plan.ts';
@@ -9,7 +10,6 @@ import {
 import { IMAGE_PORT, RAFT_PORT } from '../../shared/process/manager-start.ts';
 import { NO_TASK_DEFAULTS, type TaskDefaults } from '../containers/common/task-defaults.ts';
 import { OCI_RUNTIMES, type OciRuntimeName } from '../containers/runtime/options.ts';
-import type { PressureSettings } from '../host/disk/pressure.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';

@@ -1,3 +1,4 @@
+import type { PressureSettings, Threshold } from '../../shared/disk/pressure.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { parseSize } from '../../shared/docker/size.ts';
 import { messageOf, ShoalError } from '../../shared/errors.ts';
@@ -14,7 +15,6 @@ import { severityNamed } from '../../shared/scan/scan.ts';
 import { quoteRegExp } from '../../shared/text/io/linear-regexp.ts';
 import type { TaskDefaults } from '../containers/common/task-defaults.ts';
 import { OCI_RUNTIMES, type OciRuntimeName } from '../containers/runtime/options.ts';
-import type { PressureSettings, Threshold } from '../host/disk/pressure.ts';
 import type { CredentialHelper } from '../image/credentials.ts';
 import type { GarbageSettings } from '../image/garbage.ts';
 import type { ImagePolicy } from '../image/trust/policy.ts';

@@ -1,10 +1,13 @@
 import { DRILL_TEXT, SUSPENDED_TEXT } from '../../shared/backups/messages.ts';
 import { BACKUP_CONTENT_TYPE, backupFrame, backupFrames } from '../../shared/backups/wire.ts';
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
+import type { RecoveryJson } from '../../shared/docker/api/recovery.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
+import { printable } from '../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../engine/io/engine.ts';
+import { keepingSpaceAt } from '../files/io/keeping-space.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Passphrase } from './passphrase-variants.ts';
 
@@ -19,7 +22,7 @@ export async function clusterBackup(
 ): Promise<string> {
   const answer = await engine.stream('/cluster/backup');
   try {
-    const messages = backupFrames(answer);
+    const messages = keepingSpaceAt(file, backupFrames(answer));
     const { clusterId, index, objects } = await writeBackup(file, passphrase, messages, progress);
     return `backed up ${objects} objects of cluster ${clusterId} at index ${index} to ${file}`;
   } finally {
@@ -75,9 +78,24 @@ export async function clusterRestore(
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
     const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal cluster join-token". To remove nodes that no longer exist, use "shoal node rm --force".`;
     const notes = options.drill ? [`Note: ${DRILL_TEXT}`] : await scheduleWarning(engine);
-    return [restored, ...notes].join('\n');
+    return [restored, ...notes, ...(recovery ? [] : await heldNote(engine))].join('\n');
   } finally {
     await backup.close();
+  }
+}
+
+async function heldNote(engine: Engine): Promise<string[]> {
+  try {
+    const { Held } = await engine.get<RecoveryJson>('/cluster/recovery');
+    const names = Held.map(({ Name }) => printable(Name));
+    if (names.length === 0) return [];
+    return [
+      `These services keep data on their nodes, and are held so that they do not start without it: ${names.join(', ')}. Restore their volumes, and then run "shoal backup release SERVICE".`,
+    ];
+  } catch (error) {
+    return [
+      `Warning: cannot list the services that wait for their data (${messageOf(error)}): see "shoal service ps"`,
+    ];
   }
 }
 

@@ -1,6 +1,6 @@
 // The commands that write a single backup to a file on this machine, and restore such a file.
 import { passphrase } from '../backup/io/passphrase.ts';
-import { oneArgument, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
 import { clearProgress, printLine, showBytes, showProgress } from '../output/io/output.ts';
@@ -65,12 +65,27 @@ export const createVolumeFile = command({
   name: 'create volume',
   about: 'Back up a volume on this host to an archive',
   takes: 'VOLUME FILE',
-  flags: { pause: { about: 'Pause the containers that use the volume during the backup' } },
+  flags: {
+    pause: {
+      about:
+        'Pause the containers that use the volume, so that the backup is consistent (default, unless the volume has the label shoal.backup=live)',
+    },
+    'no-pause': {
+      about:
+        'Copy the files while the containers keep running. This is not a backup of a running database',
+    },
+  },
   failover: 'never',
-  examples: ['shoal backup create volume data data.tar.gz --pause'],
+  examples: ['shoal backup create volume data data.tar.gz'],
   async run({ engine, flags, rest }) {
     const [name, file] = volumeAndFile(rest);
-    const bytes = await backupVolume(engine, name, file, flags.pause === true, showBytes('read'));
+    const bytes = await backupVolume(
+      engine,
+      name,
+      file,
+      switchOf(flags, 'pause'),
+      showBytes('read'),
+    );
     clearProgress();
     printLine(`backed up volume ${name} (${bytes} bytes) to ${file}`);
   },

@@ -1,3 +1,4 @@
+import type { PressureSettings } from '../disk/pressure.ts';
 import type { ClusterSpec } from '../gen/shoal/v1/objects.ts';
 
 /**
@@ -27,6 +28,8 @@ export type ManagerStart = Readonly<{
   acmeDnsProgram?: string;
   /** The host's outbound proxies, for requests to an ACME server. */
   proxies?: Readonly<{ http: string; https: string; except: string }>;
+  /** The host's thresholds of disk pressure, which the backups must not cross. */
+  diskPressure?: PressureSettings | undefined;
   mode: ManagerMode;
 }>;
 

@@ -85,7 +85,12 @@ test('a backup fails if its last block does not fit on the disk', async (t) => {
     execFileSync('umount', ['--lazy', directory]);
     rmSync(directory, { recursive: true });
   });
-  const store = new DirectoryStore(directory);
+  // A file system without a size is not checked before the write.
+  const store = new DirectoryStore(directory, async () => ({
+    totalBytes: 0,
+    freeBytes: 0,
+    settings: {},
+  }));
   await t.throwsAsync(store.put('a.backup', Readable.from([randomBytes(20_000)]), never), {
     message: /No space left on device/,
   });

@@ -1,6 +1,6 @@
 import { FreeSpace } from '../../agent/host/disk/free-space.ts';
-import type { DiskSpace, DiskUsage } from '../../agent/host/disk/pressure.ts';
 import type { Clock } from '../../shared/clock.ts';
+import type { DiskSpace, DiskUsage } from '../../shared/disk/pressure.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 

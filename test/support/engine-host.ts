@@ -78,7 +78,6 @@ import type { TaskUsage, UsageProfiles } from '../../agent/containers/usage/reco
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { VolumeUsage } from '../../agent/containers/volume/io/volume-usage.ts';
-import type { DiskUsage } from '../../agent/host/disk/pressure.ts';
 import { FileTool } from '../../agent/host/file-tool/io/file-tool.ts';
 import { PackageStore } from '../../agent/host/packages/io/package-store.ts';
 import type { FoundImage } from '../../agent/image/found-image.ts';
@@ -111,6 +110,7 @@ import { Store } from '../../manager/store/store.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import { StoreWriter } from '../../manager/store/writer.ts';
 import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
+import type { DiskUsage } from '../../shared/disk/pressure.ts';
 import type { SourceState } from '../../shared/docker/api/bind-sources.ts';
 import type { HostDiskUsageJson } from '../../shared/docker/api/disk-usage.ts';
 import { ShoalError } from '../../shared/errors.ts';

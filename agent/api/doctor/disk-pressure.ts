@@ -1,4 +1,4 @@
-import { type DiskStatus, remedyFor, usageText } from '../../host/disk/pressure.ts';
+import { type DiskStatus, remedyFor, usageText } from '../../../shared/disk/pressure.ts';
 import type { Finding } from './types.ts';
 
 /** Returns a problem for each state disk that is under pressure. */

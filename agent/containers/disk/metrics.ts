@@ -1,6 +1,6 @@
+import type { DiskStatus } from '../../../shared/disk/pressure.ts';
 import type { Metric } from '../../../shared/gen/shoal/v1/control.ts';
 import { metric } from '../../../shared/metrics/metrics.ts';
-import type { DiskStatus } from '../../host/disk/pressure.ts';
 
 /** Returns the metrics of the disks that hold this host's state. */
 export function diskMetrics(disks: readonly DiskStatus[]): Metric[] {

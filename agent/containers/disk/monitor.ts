@@ -1,9 +1,4 @@
 import { alignedMs, type Clock, sleep } from '../../../shared/clock.ts';
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
-import type { Log } from '../../../shared/log.ts';
-import { isDiskFault, isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
-import { isOutsideError } from '../../../shared/reasons/outside.ts';
-import type { FreeSpace } from '../../host/disk/free-space.ts';
 import {
   type DiskStatus,
   type DiskUsage,
@@ -13,7 +8,12 @@ import {
   pressureReason,
   remedyFor,
   usageText,
-} from '../../host/disk/pressure.ts';
+} from '../../../shared/disk/pressure.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import type { Log } from '../../../shared/log.ts';
+import { isDiskFault, isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
+import type { FreeSpace } from '../../host/disk/free-space.ts';
 import type { EventBus } from '../events/events.ts';
 
 /** Space that is set aside, so that containers and images can be removed from a full disk. */

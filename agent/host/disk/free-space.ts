@@ -1,10 +1,15 @@
 import { within } from '../../../shared/async/within.ts';
 import type { Clock } from '../../../shared/clock.ts';
+import {
+  type DiskSpace,
+  keptFree,
+  nearlyFullLevels,
+  type PressureSettings,
+} from '../../../shared/disk/pressure.ts';
 import { formatBinarySize } from '../../../shared/docker/size.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Log } from '../../../shared/log.ts';
 import { type LimitedStore, limitBytes } from './limits.ts';
-import { type DiskSpace, keptFree, nearlyFullLevels, type PressureSettings } from './pressure.ts';
 
 /** The data that is removed to free space, starting with the data that is cheapest to replace. */
 const COLLECTION_ORDER = [

@@ -2,12 +2,14 @@ import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
 import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
+import { VOLUME_BACKUP_LABEL } from '../../../shared/labels/names.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { unframedArchive } from '../../../shared/volumes/backup-stream.ts';
 import { volumeTexts } from '../../../shared/volumes/row-text.ts';
 import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { inputStream } from '../../files/io/input-file.ts';
+import { keepingSpaceAt } from '../../files/io/keeping-space.ts';
 import { clearProgress, warn } from '../../output/io/output.ts';
 import type { VolumeStateJson } from '../volume-move.ts';
 
@@ -33,16 +35,17 @@ export async function hasUploadedFiles(engine: Engine, path: string): Promise<bo
 
 /**
  * Writes the contents of a volume to an archive, which is compressed unless `path` ends in `.tar`. Returns the
- * uncompressed size in bytes.
+ * uncompressed size in bytes. Without `choice`, the containers are paused unless the volume's label requests a live copy.
  */
 export async function backupVolume(
   engine: Engine,
   volume: string,
   path: string,
-  pause: boolean,
+  choice: boolean | undefined,
   progress: Progress,
 ): Promise<number> {
-  await rejectOutdated(engine, volume);
+  const { Labels } = await inspectCurrent(engine, volume);
+  const pause = choice ?? Labels?.[VOLUME_BACKUP_LABEL] !== 'live';
   return await createFileAtomically(path, async (file) => {
     const answer = await engine.stream(`${volumePath(volume)}?framed=1${pause ? '&pause=1' : ''}`);
     const users = String(answer.headers['x-shoal-volume-users'] ?? '');
@@ -55,7 +58,7 @@ export async function backupVolume(
     const isFramed = answer.headers['content-type'] === BACKUP_CONTENT_TYPE;
     const counted = countBytes(isFramed ? unframedArchive(answer, showWarning) : answer, progress);
     const write = async (source: AsyncIterable<Uint8Array>) => {
-      for await (const chunk of source) await file.writeFile(chunk);
+      for await (const chunk of keepingSpaceAt(path, source)) await file.writeFile(chunk);
     };
     if (path.endsWith('.tar')) await write(counted);
     else await pipeline(counted, createGzip({ level: GZIP_LEVEL }), write);
@@ -63,17 +66,21 @@ export async function backupVolume(
   });
 }
 
-type Inspected = Readonly<{ Status?: Readonly<{ MovedTo?: string; OriginalName?: string }> }>;
+type Inspected = Readonly<{
+  Labels?: Readonly<Record<string, string>> | null;
+  Status?: Readonly<{ MovedTo?: string; OriginalName?: string }>;
+}>;
 
-/** After a drain, a script on the old node would otherwise keep backing up the old data without an error. */
-async function rejectOutdated(engine: Engine, volume: string): Promise<void> {
-  const { Status } = await engine
+/** Throws for an outdated copy. After a drain, a script on the old node would otherwise keep backing up the old data without an error. */
+async function inspectCurrent(engine: Engine, volume: string): Promise<Inspected> {
+  const found = await engine
     .get<Inspected>(`/volumes/${encodeURIComponent(volume)}`)
     .catch(async (error: unknown) => {
       const isMissing = isNotFound(error);
       throw (isMissing && (await elsewhere(engine, volume))) || error;
     });
-  if (Status?.MovedTo === undefined || Status.OriginalName !== undefined) return;
+  const { Status } = found;
+  if (Status?.MovedTo === undefined || Status.OriginalName !== undefined) return found;
   throw new Error(
     `volume ${volume} on this node is outdated, because its data moved to node ${Status.MovedTo}: back it up on the node that "shoal volume ls" lists as current`,
   );

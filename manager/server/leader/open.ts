@@ -39,7 +39,7 @@ export function openLeader({ start, log }: ManagerContext) {
   const services = resolve(SERVICES);
   const deps: LeaderDeps = { store, writer, clock, random, log };
   const getFromNode = nodeClient(identity);
-  const openStore = backupStoreOpener(store, clock, start.stateDir);
+  const openStore = backupStoreOpener(store, clock, start.stateDir, start.diskPressure);
   const loops = leaderLoops({
     ...deps,
     ...services.shared,

@@ -128,9 +128,13 @@ export class ResticRepository {
     await this.#run(['forget', '--quiet', ...ids], { writes: true, signal });
   }
 
-  /** Removes the data that no snapshot uses. It needs the exclusive lock. */
-  async prune(signal: AbortSignal): Promise<void> {
-    await this.#run(['prune', '--quiet'], { writes: true, stallMs: PRUNE_MS, signal });
+  /**
+   * Removes the data that no snapshot uses. It needs the exclusive lock. restic rewrites partly used pack files before it
+   * deletes them, and `maxRepackBytes` limits the space that this takes.
+   */
+  async prune(signal: AbortSignal, maxRepackBytes = Number.POSITIVE_INFINITY): Promise<void> {
+    const limit = Number.isFinite(maxRepackBytes) ? [`--max-repack-size=${maxRepackBytes}`] : [];
+    await this.#run(['prune', '--quiet', ...limit], { writes: true, stallMs: PRUNE_MS, signal });
   }
 
   #run(args: readonly string[], options: Options): Promise<string> {

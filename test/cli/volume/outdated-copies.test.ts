@@ -25,8 +25,10 @@ const NODE = {
 async function daemon(t: ExecutionContext, responses: Readonly<Record<string, unknown>>) {
   const directory = await mkdtemp(join(tmpdir(), 'shoal-outdated-'));
   const removed: string[] = [];
+  const urls: string[] = [];
   const server = createServer((request, response) => {
     const { pathname } = new URL(request.url ?? '', 'http://localhost');
+    urls.push(request.url ?? '');
     const found = Object.entries(responses).find(([path]) => pathname.endsWith(path));
     response.setHeader('Content-Type', 'application/json');
     if (request.method === 'DELETE') removed.push(pathname.slice(pathname.indexOf('/nodes/')));
@@ -43,7 +45,7 @@ async function daemon(t: ExecutionContext, responses: Readonly<Record<string, un
   const env = { ...process.env, DOCKER_HOST: `unix://${socket}`, DOCKER_CONFIG: directory };
   const shoal = (line: string) =>
     promisify(execFile)(process.execPath, [CLI, ...line.split(' ')], { cwd: directory, env });
-  return { shoal, directory, removed };
+  return { shoal, directory, removed, urls };
 }
 
 test('volume backup rejects the source of a move, unless it was renamed', async (t) => {
@@ -54,6 +56,19 @@ test('volume backup rejects the source of a move, unless it was renamed', async 
   await t.throwsAsync(shoal('volume backup data data.tar'), { message: /outdated.* node h3/ });
   await shoal('volume backup old old.tar');
   t.deepEqual((await readdir(directory)).sort(), ['old.tar', 'socket']);
+});
+
+test('volume backup pauses the containers unless a flag or the label requests a live copy', async (t) => {
+  const { shoal, urls } = await daemon(t, {
+    '/volumes/db': { Labels: null },
+    '/volumes/files': { Labels: { 'shoal.backup': 'live' } },
+  });
+  const lines = ['db 1.tar', 'db 2.tar --no-pause', 'files 3.tar', 'files 4.tar --pause'];
+  for (const line of lines) await shoal(`volume backup ${line}`);
+  t.deepEqual(
+    urls.filter((url) => url.includes('/archive')).map((url) => url.endsWith('&pause=1')),
+    [true, false, false, true],
+  );
 });
 
 test('volume backup names the node that has the volume', async (t) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nearlyFullLevels } from '../../../agent/host/disk/pressure.ts';
+import { nearlyFullLevels } from '../../../shared/disk/pressure.ts';
 import { guests, run } from '../replicated/cluster.ts';
 import { waitFor } from '../replicated/wait-for.ts';
 import {

@@ -1,8 +1,8 @@
 import { type Clock, sleep } from '../../../../shared/clock.ts';
+import { remedyFor, usageText } from '../../../../shared/disk/pressure.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
-import { remedyFor, usageText } from '../../../host/disk/pressure.ts';
 import { json, type Reply } from '../../http/http.ts';
 import { type Dispatch, engineDispatch } from '../dispatch.ts';
 import { EngineServer } from './server.ts';

@@ -156,6 +156,7 @@ export async function startMember(
         ...(flags.hostProgram !== '' && { hostProgram: flags.hostProgram }),
         ...(flags.acmeDnsProgram !== '' && { acmeDnsProgram: flags.acmeDnsProgram }),
         proxies: flags.proxies,
+        diskPressure: flags.diskPressure,
       },
       mode: begin,
       identity,

@@ -1,7 +1,7 @@
 import { accessSync, closeSync, constants, openSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { DiskUsage } from '../../../../shared/disk/pressure.ts';
 import { isDiskFault, isOutOfSpace } from '../../../../shared/reasons/disk-errors.ts';
-import type { DiskUsage } from '../../../host/disk/pressure.ts';
 
 /** The metadata database of containerd, relative to its root directory. */
 export const CONTAINERD_DATABASE = 'io.containerd.metadata.v1.bolt/meta.db';

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { isSameOrEarlierBackup, type StoredFile } from '../../../../shared/backups/names.ts';
+import { keepingSpace } from '../../../../shared/disk/keeping-space.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { SYNC_DIRECTORIES } from '../../../../shared/io/coreutils.ts';
 import { temporaryPath } from '../../../../shared/io/replace-file.ts';
@@ -17,6 +18,7 @@ import {
   requireResponding,
 } from '../../../../shared/io/user-paths.ts';
 import { alreadyStored, type BackupStore, TargetFullError } from '../backup-store.ts';
+import { type MeasureDisk, measureDisk } from './measure-disk.ts';
 
 /** How long a transfer may make no progress. It allows for flushing gigabytes of cached writes to a slow server. */
 const STALL_MS = 600_000;
@@ -28,6 +30,8 @@ const REFUSED = ['EPERM', 'EACCES'];
 const FULL = ['ENOSPC', 'EDQUOT'];
 /** Writes stdin to the new file `$1`. Without `fullblock`, uutils ignores a short write to a full disk. */
 const WRITE = 'umask 077; exec dd of="$1" bs=1M iflag=fullblock conv=excl,fsync status=none';
+/** The block of `dd`, and the buffers on the way to it. */
+const BUFFERED_BYTES = 2 * 1024 ** 2;
 /** Renames `$1` to `$2` unless that exists. Without hard links, the check and the rename are two steps. */
 const PUBLISH = `if ln -T -- "$1" "$2" 2>/dev/null; then rm -f -- "$1"; exit 0; fi
 if [ -e "$2" ] || [ -L "$2" ]; then exit ${EXISTS}; fi
@@ -41,9 +45,11 @@ exec mv -T -- "$1" "$2"`;
 export class DirectoryStore implements BackupStore {
   readonly needsMarker = true;
   readonly #path: string;
+  readonly #measure: MeasureDisk;
 
-  constructor(path: string) {
+  constructor(path: string, measure = measureDisk) {
     this.#path = path;
+    this.#measure = measure;
   }
 
   async put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number> {
@@ -140,7 +146,12 @@ export class DirectoryStore implements BackupStore {
         yield part;
       }
     }
-    const options = { input: input(), stallMs: STALL_MS, signal };
+    const guarded = keepingSpace(input(), {
+      measure: () => this.#measure(this.#path, signal),
+      bufferedBytes: BUFFERED_BYTES,
+      refusal: (why) => new TargetFullError(`directory ${this.#path}: ${why}`),
+    });
+    const options = { input: guarded, stallMs: STALL_MS, signal };
     await Array.fromAsync(streamOnPath(this.#path, 'sh', ['-c', WRITE, 'sh', path], options));
     return length;
   }
@@ -170,7 +181,7 @@ export class DirectoryStore implements BackupStore {
     try {
       return await work();
     } catch (error) {
-      if (isShoalError(error, 'already-exists')) throw error;
+      if (isShoalError(error, 'already-exists') || error instanceof TargetFullError) throw error;
       if (error instanceof UnresponsivePathError)
         throw new ShoalError('unavailable', error.message, { cause: error });
       const code = (error instanceof ProgramError && errorCodeOf(error.result)) || '';

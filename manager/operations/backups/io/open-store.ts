@@ -2,10 +2,12 @@ import { join } from 'node:path';
 import { ResticRepository } from '../../../../shared/backups/io/restic-repository.ts';
 import { resticAccess, resticSecrets } from '../../../../shared/backups/restic-access.ts';
 import type { Clock } from '../../../../shared/clock.ts';
+import type { PressureSettings } from '../../../../shared/disk/pressure.ts';
 import { Dialer, dialerDeps } from '../../../integrations/outbound/io/dialer.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { OpenBackupStore } from '../backup-store.ts';
 import { DirectoryStore } from './directory-store.ts';
+import { withHostThresholds } from './measure-disk.ts';
 import { ResticStore } from './restic-store.ts';
 import { S3Store } from './s3-store.ts';
 
@@ -14,14 +16,16 @@ export function backupStoreOpener(
   store: Pick<ReadView, 'get' | 'all' | 'byName' | 'cluster'>,
   clock: Clock,
   stateDir: string,
+  pressure?: PressureSettings,
 ): OpenBackupStore {
   const deps = dialerDeps(store, clock);
   const dialer = new Dialer(deps);
   const partial = join(stateDir, 'backup.partial');
+  const measure = withHostThresholds(stateDir, pressure);
   return (target, secrets) => {
-    if (target.kind === 'directory') return new DirectoryStore(target.path);
+    if (target.kind === 'directory') return new DirectoryStore(target.path, measure);
     if (target.kind === 's3')
-      return new S3Store(target, secrets, { dialer, secret: deps.secret, clock, partial });
+      return new S3Store(target, secrets, { dialer, secret: deps.secret, clock, partial, measure });
     const env = {
       PATH: process.env.PATH,
       // The cache holds only files of the repository, which are encrypted.
@@ -30,6 +34,6 @@ export function backupStoreOpener(
       GOMAXPROCS: '2',
     };
     const access = resticAccess(target, resticSecrets(secrets, deps.secret));
-    return new ResticStore(new ResticRepository(access, env), target.location);
+    return new ResticStore(new ResticRepository(access, env), target.location, measure);
   };
 }

@@ -7,12 +7,16 @@ import {
   ResticError,
   type Snapshot,
 } from '../../../../shared/backups/restic-output.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
+import { keepingSpace, spareOf } from '../../../../shared/disk/keeping-space.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { lookUpPath } from '../../../../shared/io/user-paths.ts';
 import { alreadyStored, type BackupStore, TargetFullError } from '../backup-store.ts';
+import { type MeasureDisk, measureDisk } from './measure-disk.ts';
 
 /** The ids are arguments of one command. The next run removes the remaining snapshots. */
 const MAX_REMOVALS = 5_000;
+/** restic reads this much input ahead of the pack files that it has written. */
+const BUFFERED_BYTES = 96 * 1024 ** 2;
 
 /**
  * Stores each file as a snapshot of a restic repository. An instance serves one run. Each restic command derives the key
@@ -22,6 +26,7 @@ export class ResticStore implements BackupStore {
   readonly encodeVolume = encodeVolumeTar;
   readonly #repository: ResticRepository;
   readonly #location: ResticLocation;
+  readonly #measure: MeasureDisk;
   /** Resolves with false if the repository does not exist. */
   #exists: Promise<boolean> | undefined;
   #isPrepared = false;
@@ -29,7 +34,8 @@ export class ResticStore implements BackupStore {
   /** The ids of the snapshots that `finish` removes. */
   readonly #removed = new Set<string>();
 
-  constructor(repository: ResticRepository, location: ResticLocation) {
+  constructor(repository: ResticRepository, location: ResticLocation, measure = measureDisk) {
+    this.#measure = measure;
     this.#repository = repository;
     this.#location = location;
   }
@@ -38,11 +44,7 @@ export class ResticStore implements BackupStore {
     if (!this.#isPrepared) await this.#prepare(signal);
     const listing = await this.#list(signal);
     if (listing.snapshots.some((one) => one.name === name)) throw alreadyStored(name);
-    const snapshot = await this.#repository.store(name, parts, signal).catch((error: unknown) => {
-      throw isResticError(error, 'full')
-        ? new TargetFullError(error.message, { cause: error })
-        : error;
-    });
+    const snapshot = await this.#store(name, parts, signal);
     this.#listing &&= { ...this.#listing, snapshots: [...this.#listing.snapshots, snapshot] };
     return snapshot.bytes;
   }
@@ -90,12 +92,47 @@ export class ResticStore implements BackupStore {
     this.#removed.clear();
     if (forgotten.status === 'rejected') throw forgotten.reason;
     try {
-      await this.#repository.prune(signal);
+      await this.#repository.prune(signal, await this.#spareBytes(signal));
     } catch (error) {
       // The next prune also frees this data.
       if (!isResticError(error, 'locked')) throw error;
     }
     return 'removed';
+  }
+
+  async #store(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+    const { backend, repository } = this.#location;
+    const guard = {
+      measure: () => this.#measure(repository, signal),
+      bufferedBytes: BUFFERED_BYTES,
+      refusal: (why: string) => new TargetFullError(`directory ${repository}: ${why}`),
+    };
+    try {
+      const input = backend === 'local' ? keepingSpace(parts, guard) : parts;
+      return await this.#repository.store(name, input, signal);
+    } catch (error) {
+      if (!(error instanceof TargetFullError || isResticError(error, 'full'))) throw error;
+      const left = await this.#discardUnused(signal).then(
+        () => '',
+        (failure: unknown) => ` (its partial data remains: ${messageOf(failure)})`,
+      );
+      throw new TargetFullError(`${messageOf(error)}${left}`, { cause: error });
+    }
+  }
+
+  /** Removes the pack files of a backup that has failed, which no snapshot refers to. */
+  async #discardUnused(signal: AbortSignal): Promise<void> {
+    // A repository that keeps stale locks would also keep the exclusive one, which stops all later backups.
+    if (!(await this.#removeStaleLocks(signal)))
+      throw new Error('the repository refuses deletions');
+    await this.#repository.prune(signal, 0);
+  }
+
+  /** Returns how many bytes restic is allowed to add to the repository. */
+  async #spareBytes(signal: AbortSignal): Promise<number> {
+    const { backend, repository } = this.#location;
+    if (backend !== 'local') return Number.POSITIVE_INFINITY;
+    return Math.max(0, spareOf(await this.#measure(repository, signal)));
   }
 
   /**

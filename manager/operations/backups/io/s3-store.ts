@@ -24,6 +24,7 @@ import {
   withRetries,
 } from '../../../../shared/backups/s3-retries.ts';
 import type { Clock } from '../../../../shared/clock.ts';
+import { keepingSpace, SMALL_FILE_BYTES } from '../../../../shared/disk/keeping-space.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { readLimited, sendRequest } from '../../../../shared/io/http-request.ts';
@@ -38,6 +39,7 @@ import {
   TargetFullError,
 } from '../backup-store.ts';
 import { completionXml, uploadParts } from '../multipart.ts';
+import type { MeasureDisk } from './measure-disk.ts';
 
 export type S3Deps = Readonly<{
   dialer: Dialer;
@@ -46,6 +48,7 @@ export type S3Deps = Readonly<{
   clock: Clock;
   /** Path of the temporary file for a backup. S3 requires the length and checksum before the upload. */
   partial: string;
+  measure: MeasureDisk;
 }>;
 
 /** `hash` is the SHA-256 in hex, and `md5` is the value of the Content-MD5 header. */
@@ -95,6 +98,12 @@ export class S3Store implements BackupStore {
 
   async put(name: string, parts: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<number> {
     const path = this.#deps.partial;
+    const guarded = keepingSpace(parts, {
+      measure: () => this.#deps.measure(path, signal),
+      uncheckedBytes: SMALL_FILE_BYTES,
+      // Removing backups from the bucket would not help, so this is no TargetFullError.
+      refusal: (why) => new ShoalError('resource-exhausted', `temporary file ${path}: ${why}`),
+    });
     await rm(path, { force: true });
     try {
       const file = await open(path, 'wx', 0o600);
@@ -104,7 +113,7 @@ export class S3Store implements BackupStore {
       let length = 0;
       let tail: Buffer = Buffer.alloc(0);
       try {
-        for await (const part of parts) {
+        for await (const part of guarded) {
           signal.throwIfAborted();
           hash.update(part);
           md5.update(part);

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
+import { TargetFullError } from '../../../../manager/operations/backups/backup-store.ts';
 import { DirectoryStore } from '../../../../manager/operations/backups/io/directory-store.ts';
 import { backupName, volumeStem } from '../../../../shared/backups/names.ts';
 
@@ -67,4 +68,20 @@ test('a missing directory is reported and not created', async (t) => {
   const expected = { code: 'unavailable', message: /missing: does not exist: create or mount it/ };
   await t.throwsAsync(store.put(NAME, ReadableStream.from([]), never), expected);
   await t.throwsAsync(store.list(''), expected);
+});
+
+test('a backup that would take the last free space fails, and leaves nothing', async (t) => {
+  const { path } = await setUp(t);
+  const MIB = 1024 ** 2;
+  const store = new DirectoryStore(path, async () => {
+    const usedBytes = (await store.list('')).reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+    return { totalBytes: 100 * MIB, freeBytes: 20 * MIB - usedBytes, settings: {} };
+  });
+  const parts = (count: number) => ReadableStream.from(Array(count).fill(Buffer.alloc(MIB)));
+  await t.throwsAsync(store.putStream(NAME, parts(5), never), {
+    instanceOf: TargetFullError,
+    message: /^directory \S+: not enough disk space for the backup: 16 MiB must stay free/,
+  });
+  t.deepEqual(await readdir(path), []);
+  t.is(await store.putStream(NAME, parts(3), never), 3 * MIB);
 });

@@ -12,15 +12,21 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { openSource } from '../../../../cli/backup/io/backup-source.ts';
 import { restoreVolumeBackup } from '../../../../cli/backup/io/restore.ts';
-import type { BackupStore } from '../../../../manager/operations/backups/backup-store.ts';
+import {
+  type BackupStore,
+  TargetFullError,
+} from '../../../../manager/operations/backups/backup-store.ts';
 import { backupStoreOpener } from '../../../../manager/operations/backups/io/open-store.ts';
+import { ResticStore } from '../../../../manager/operations/backups/io/restic-store.ts';
 import { runBackupVerification } from '../../../../manager/operations/backups/verification.ts';
 import { backupTarget } from '../../../../shared/backups/backup-target.ts';
 import { BackupFileError } from '../../../../shared/backups/format.ts';
+import { ResticRepository } from '../../../../shared/backups/io/restic-repository.ts';
 import { sealBackup } from '../../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../../shared/backups/io/verify-backup.ts';
 import { verifyImages } from '../../../../shared/backups/io/verify-images.ts';
 import { parseBackupName } from '../../../../shared/backups/names.ts';
+import { resticLocation } from '../../../../shared/backups/restic-location.ts';
 import { BackupSchedule, NodeRole, NodeState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -122,6 +128,42 @@ export function resticSuite(release: ResticRelease): void {
   process.env.PATH = `${resticDirectory(release)}:${process.env.PATH}`;
   process.env.RESTIC_CACHE_DIR = join(tmpdir(), `shoal-restic-cache-${process.pid}`);
   test.after.always(() => rm(process.env.RESTIC_CACHE_DIR ?? '', { recursive: true, force: true }));
+
+  test.serial(
+    'a backup that would take the last free space fails, and leaves no data',
+    async (t) => {
+      const { open, path, locks } = await setUp(t);
+      const packs = async () => {
+        const names = await readdir(join(path, 'data'), { recursive: true });
+        return names.filter((name) => name.includes('/')).sort();
+      };
+      await (await open()).put('shoal-a', streamOf('a'), never);
+      const before = await packs();
+      // The disk is full as soon as restic has written a pack file.
+      const measure = async () => {
+        const freeBytes = (await packs()).length > before.length ? 0 : 2 ** 40;
+        return { totalBytes: 2 ** 40, freeBytes, settings: {} };
+      };
+      const location = resticLocation(`restic:${path}`);
+      const access = { env: { RESTIC_REPOSITORY: path, RESTIC_PASSWORD: RESTIC_PASSPHRASE } };
+      const repository = new ResticRepository(
+        { ...access, options: () => [], secrets: [] },
+        process.env,
+      );
+      async function* large() {
+        for (let count = 0; count < 400; count++) yield randomBytes(1 << 20);
+      }
+      await t.throwsAsync(
+        new ResticStore(repository, location, measure).put('shoal-b', large(), never),
+        {
+          instanceOf: TargetFullError,
+          message: /must stay free to avoid disk pressure$/,
+        },
+      );
+      t.deepEqual([await packs(), await locks()], [before, []]);
+      t.deepEqual(await namesIn(await open()), ['shoal-a']);
+    },
+  );
 
   test.serial('a leader without restic reports how to install it', async (t) => {
     const { open, directory } = await setUp(t);

@@ -1,12 +1,12 @@
 import { stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { nearlyFullLevels, type PressureSettings } from '../../../../../shared/disk/pressure.ts';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import { createDirectory, removeDurably } from '../../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../../shared/io/replace-file.ts';
 import { readStateFile } from '../../../../../shared/io/state-file.ts';
 import { lookUpPath, requireResponding, spaceAt } from '../../../../../shared/io/user-paths.ts';
 import { isNumber } from '../../../../../shared/json/shape.ts';
-import { nearlyFullLevels, type PressureSettings } from '../../../../host/disk/pressure.ts';
 import { METADATA_BYTES, MIB, resourceName } from '../names.ts';
 import type { BackingDevices, BackingStore } from '../ports.ts';
 import { tool } from './tool.ts';

@@ -5,9 +5,9 @@ import {
   nearlyFullReason,
   type PressureCause,
   type PressureSettings,
-} from '../../../../agent/host/disk/pressure.ts';
-import { MIB } from '../../../../shared/docker/units.ts';
-import { HEALTHY_DISK } from '../../../support/disk.ts';
+} from '../../../shared/disk/pressure.ts';
+import { MIB } from '../../../shared/docker/units.ts';
+import { HEALTHY_DISK } from '../../support/disk.ts';
 
 const GIB = 1024 * MIB;
 const causes = (

@@ -1,4 +1,4 @@
-import { formatBinarySize } from '../../../shared/docker/size.ts';
+import { formatBinarySize } from '../docker/size.ts';
 
 /** Usage of the file system that holds `path`. */
 export type DiskUsage = Readonly<{
