@@ -11,6 +11,7 @@ import {
 import type { RuleEffect } from './effect.ts';
 import { AUTH_COOKIE_VARIABLES, forwardAuthScript, TARGET_HEADER } from './forward-auth-script.ts';
 import { holdRules } from './hold-rules.ts';
+import { REMOVE_IDENTITY_RULE } from './identity-headers.ts';
 import type { Layout } from './layout.ts';
 import { abandonedRule } from './response-rules.ts';
 import { FORWARDED_CLIENT_RULE, field, found, has, reject } from './rule-syntax.ts';
@@ -44,6 +45,7 @@ export const FORWARD_AUTH_HEADERS: RuleEffect = {
   },
   rules: {
     guard: () => [
+      `${REMOVE_IDENTITY_RULE} if ${has('forward-auth-headers')}`,
       `http-request set-var(txn.identity_headers) ${field('forward-auth-headers')} if ${has('forward-auth-headers')}`,
       `http-request lua.remove-identity if ${has('forward-auth-headers')}`,
       ...failRules(`${has('forward-auth-headers')} !${found('var(txn.anonymous)')}`),

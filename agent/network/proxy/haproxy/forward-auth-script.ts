@@ -13,19 +13,6 @@ export const AUTH_COOKIE_VARIABLES = Array.from(
   (_, index) => `${COOKIE_VARIABLE}${index + 1}`,
 );
 
-/** Identity headers of Authelia, Authentik, oauth2-proxy and Grafana, which are removed even if no route lists them. */
-const IDENTITY_HEADERS = [
-  'remote-user',
-  'remote-groups',
-  'remote-name',
-  'remote-email',
-  'x-forwarded-user',
-  'x-forwarded-groups',
-  'x-forwarded-email',
-  'x-forwarded-preferred-username',
-  'x-forwarded-access-token',
-];
-const IDENTITY_PREFIXES = ['x-auth-request-', 'x-authentik-', 'x-webauth-'];
 /** Headers that describe one connection or the framing of one message, and are therefore never copied to another. */
 const HOP_HEADERS = [
   'connection',
@@ -47,11 +34,7 @@ const luaSet = (names: readonly string[]) => `{ ${names.map((name) => `["${name}
  * request after any failure, including an error in the script. An internal frontend connects to the target, so the
  * script parses only responses that HAProxy has validated.
  */
-export const forwardAuthScript = (
-  layout: Layout,
-) => String.raw`local IDENTITY = ${luaSet(IDENTITY_HEADERS)}
-local IDENTITY_PREFIXES = ${luaSet(IDENTITY_PREFIXES)}
-local HOP = ${luaSet(HOP_HEADERS)}
+export const forwardAuthScript = (layout: Layout) => String.raw`local HOP = ${luaSet(HOP_HEADERS)}
 
 -- Servers that pass headers as variables do not distinguish dashes from underscores or other punctuation.
 local function canonical(name)
@@ -68,20 +51,11 @@ local function names_of(list)
   return names
 end
 
-local function is_identity(name)
-  if IDENTITY[name] then return true end
-  for prefix in pairs(IDENTITY_PREFIXES) do
-    if name:sub(1, #prefix) == prefix then return true end
-  end
-  return false
-end
-
 core.register_action("remove-identity", { "http-req" }, function(txn)
   local listed = {}
   for name in pairs(names_of(txn:get_var("txn.identity_headers"))) do listed[canonical(name)] = true end
   for name in headers_of(txn) do
-    local key = canonical(name)
-    if listed[key] or is_identity(key) then txn.http:req_del_header(name) end
+    if listed[canonical(name)] then txn.http:req_del_header(name) end
   end
   txn:set_var("txn.anonymous", true)
 end)

@@ -4,6 +4,7 @@ import type { HttpRoute, ServiceRoutes } from '../../../../shared/gen/shoal/v1/i
 import { isIpv4 } from '../../model/names.ts';
 import { UPGRADE_RULES } from './client-rules.ts';
 import { GATE_RULE } from './gate-rules.ts';
+import { REMOVE_IDENTITY_RULE } from './identity-headers.ts';
 import type { Layout } from './layout.ts';
 import { found } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
@@ -18,6 +19,8 @@ export const INTERNAL_TIMEOUTS = [
 /** Callers can be proxies themselves, so their forwarding headers stay unchanged. */
 export const CALLER_RULES = [
   GATE_RULE,
+  // A call comes from the proxy's address, from which a task can be set up to trust these headers.
+  REMOVE_IDENTITY_RULE,
   'http-request set-var(txn.scheme) str(http)',
   // The managers discount the abandoned requests of a single client, but one caller can act for many visitors.
   'http-request set-var-fmt(txn.client) 0.0.0.%[rand(256)]',

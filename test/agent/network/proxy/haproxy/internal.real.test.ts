@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { Agent, get } from 'node:http';
 import { connect } from 'node:http2';
+import { createConnection } from 'node:net';
 import { json } from 'node:stream/consumers';
 import test from 'ava';
 import { HAPROXY_VERSIONS, haproxyBinary } from '../../../../support/haproxy.ts';
@@ -73,3 +74,33 @@ test("headers select no route, and a caller's forwarding headers stay unchanged"
     t.is((await real.send(host)).status, 404);
   t.notRegex(await real.command(`show map ${real.directory}/auth-targets.map`), / api:/);
 });
+
+for (const version of HAPROXY_VERSIONS) {
+  test(`${version}: a call loses its identity headers in every spelling, and a malformed call is rejected`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    await real.proxy.apply(updateOf({ api: apiOf(real, port, [1]) }, { complete: true }));
+    const identity = ['Remote-User', 'REMOTE_groups', 'X.Forwarded.Email', 'X-Auth-Request-User'];
+    const forged = [...identity, 'X-authentik-username', 'x_webauth_user'].map((name) => [
+      name,
+      'ann',
+    ]);
+    const kept = { host: 'api', authorization: 'Bearer 1', 'remote-user-agent': 'curl' };
+    const headers = { ...kept, ...Object.fromEntries(forged) };
+    t.deepEqual((await call(real, new Agent(), headers)).headers, kept);
+    const channel = connect(`http://127.0.0.1:${real.internalPort}`);
+    t.teardown(() => channel.destroy());
+    const echo = (await json(channel.request({ ':path': '/', 'remote-user': 'ann' }))) as Echo;
+    t.is(echo.headers['remote-user'], undefined);
+
+    for (const [path, more] of [
+      ['/?q=café', ''],
+      ['/#top', ''],
+      ['/', 'connection: upgrade\r\nupgrade: websocket\r\n'],
+    ]) {
+      const socket = createConnection(real.internalPort, '127.0.0.1');
+      socket.write(`GET ${path} HTTP/1.1\r\nhost: api\r\n${more}\r\n`);
+      t.regex(String(await once(socket, 'data')), /^HTTP\/1.1 400/, path);
+      socket.destroy();
+    }
+  });
+}
