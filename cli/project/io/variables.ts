@@ -34,7 +34,8 @@ export function variablesIn(
     const text = readComposeText(path);
     const earlier = withDefaults(found, below);
     const onUnset = (_: string, line: number) => {
-      if (notes.some(({ place }) => place.file === path && place.line === line)) return;
+      const last = notes.at(-1)?.place;
+      if (last?.file === path && last.line === line) return;
       notes.push({ place: { file: path, line, directory }, path: '', text: UNSET_IN_DOTENV });
     };
     found = {

@@ -24,6 +24,9 @@ const ESCAPES: Readonly<Record<string, string>> = {
   $: '$$',
 };
 
+/** Maximum number of characters that references can add to a file. Each line can double the length of an earlier value. */
+const MAX_GROWTH = 16 * 2 ** 20;
+
 const unescaped = (code: string) =>
   code.startsWith('0') ? String.fromCharCode(Number.parseInt(code, 8)) : (ESCAPES[code] ?? code);
 
@@ -46,7 +49,13 @@ export function parseDotenv(
   variables: Variables,
   { meaning = 'compose', earlier = {}, onUnset, missing }: DotenvOptions = {},
 ): Readonly<Record<string, string | undefined>> {
-  const found: Record<string, string | undefined> = {};
+  const found = new Map<string, string | undefined>();
+  const known: Record<string, string | undefined> = Object.create(null);
+  Object.assign(known, earlier, variables);
+  const define = (name: string, value: string | undefined) => {
+    found.set(name, value);
+    if (!Object.hasOwn(variables, name)) known[name] = value;
+  };
   let at = 0;
   const next = (pattern: RegExp) => {
     pattern.lastIndex = at;
@@ -54,50 +63,57 @@ export function parseDotenv(
     if (match !== null) at = pattern.lastIndex;
     return match;
   };
-  let start = 0;
-  const line = () => text.slice(0, start).split('\n').length;
-  const invalid = (reason: string) => new Error(`line ${line()}: ${reason}`);
+  let line = 1;
+  let growth = 0;
+  const invalid = (reason: string) => new Error(`line ${line}: ${reason}`);
   const filled = (value: string) => {
     // The parser's own message quotes the value, which can be a password.
     let reason = 'invalid variable reference: use $$ for a literal dollar sign';
+    let result: string;
     try {
-      return expanded(value, { ...earlier, ...found, ...variables }, (name, why) => {
+      result = expanded(value, known, (name, why) => {
         if (why !== undefined && meaning !== 'swarm') {
           if (missing !== undefined) return missing;
           reason = `variable ${name} is not set${why === '' ? '' : `: ${why}`}`;
           throw new Error(reason);
         }
-        onUnset?.(name, line());
+        onUnset?.(name, line);
         return '';
       });
     } catch {
       throw invalid(reason);
     }
+    growth += result.length - value.length;
+    if (growth <= MAX_GROWTH) return result;
+    throw invalid('the references to variables add more than 16 MiB to the values of the file');
   };
-  while (at < text.length) {
-    start = at;
+  for (let start = 0; at < text.length; ) {
+    for (; start < at; start++) if (text[start] === '\n') line++;
     if (next(BLANK) !== null) continue;
     const [, name = '', sign = ''] = next(NAME) ?? [];
     const quoted = sign === '' ? null : next(QUOTED);
     if (quoted !== null) {
       const [, single, double = ''] = quoted;
-      found[name] =
+      define(
+        name,
         single?.replaceAll("\\'", "'") ??
-        filled(
-          double.replace(ESCAPE[meaning === 'swarm' ? 'swarm' : 'compose'], (_, code) =>
-            unescaped(code),
+          filled(
+            double.replace(ESCAPE[meaning === 'swarm' ? 'swarm' : 'compose'], (_, code) =>
+              unescaped(code),
+            ),
           ),
-        );
+      );
     } else if (sign !== '' && !/["']/.test(text[at] ?? '')) {
-      found[name] = filled((next(BARE)?.[0] ?? '').replace(/ #.*/, '').trimEnd());
+      define(name, filled((next(BARE)?.[0] ?? '').replace(/ #.*/, '').trimEnd()));
     } else if (name !== '') {
-      found[name] = meaning === 'swarm' ? undefined : (variables[name] ?? found[name]);
+      const given = Object.hasOwn(variables, name) ? variables[name] : undefined;
+      define(name, meaning === 'swarm' ? undefined : (given ?? found.get(name)));
     }
     if (name === '' || next(BLANK) === null) {
       throw invalid('expected NAME=VALUE with matching quotes');
     }
   }
-  return found;
+  return Object.fromEntries(found);
 }
 
 const LINE_BREAKS: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };

@@ -7,6 +7,14 @@ export function envOfFile(
   text: string,
   environment: Readonly<Record<string, string | undefined>>,
 ): string[] {
+  return envLinesOf(text, environment).map(({ entry }) => entry);
+}
+
+/** Like `envOfFile`, with the line number of each entry. */
+export function envLinesOf(
+  text: string,
+  environment: Readonly<Record<string, string | undefined>>,
+): Readonly<{ entry: string; line: number }>[] {
   return text.split('\n').flatMap((line, index) => {
     const entry = line.trimStart();
     if (entry === '' || entry.startsWith('#')) return [];
@@ -15,8 +23,8 @@ export function envOfFile(
     if (key === '' || /\s/.test(key)) {
       throw new Error(`line ${index + 1}: "${key}" is not a variable name: use KEY=VALUE`);
     }
-    if (at >= 0) return [entry];
+    if (at >= 0) return { entry, line: index + 1 };
     const value = environment[key];
-    return value === undefined ? [] : [`${key}=${value}`];
+    return value === undefined ? [] : { entry: `${key}=${value}`, line: index + 1 };
   });
 }

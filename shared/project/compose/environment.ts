@@ -1,7 +1,7 @@
 import { messageOf, ShoalError } from '../../errors.ts';
 import type { Note } from './check.ts';
 import { parseDotenv } from './dotenv.ts';
-import { envOfFile } from './env-file.ts';
+import { envLinesOf } from './env-file.ts';
 import type { Variables } from './interpolate.ts';
 import type { Meaning } from './meaning.ts';
 import { pairsAsMapping } from './merge-files.ts';
@@ -111,10 +111,7 @@ function fileEntries(entry: Node, context: Context, known: Variables, earlier: V
     const found = atFile(path, () => parseDotenv(text, variables, { meaning }));
     return Object.entries(found).map(([name, value]) => [name, { value: value ?? null, place }]);
   }
-  const onUnset = (name: string) => {
-    const index = text.split('\n').findIndex((line) => line.includes('$') && line.includes(name));
-    context.unset(name, { ...place, line: Math.max(index, 0) + 1 });
-  };
+  const onUnset = (name: string, line: number) => context.unset(name, { ...place, line });
   const found = atFile(path, () => parseDotenv(text, known, { earlier, onUnset }));
   return Object.entries(found).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, { value, place }] as const],
@@ -123,14 +120,13 @@ function fileEntries(entry: Node, context: Context, known: Variables, earlier: V
 
 /** Reads a file as `docker run --env-file` does, which keeps quotes, comments and dollar signs in values. */
 function rawEntries(text: string, place: Place, { variables, meaning, notes }: Context): Pairs {
-  return atFile(place.file, () => envOfFile(text, variables)).map((line) => {
-    const at = line.indexOf('=');
-    const [name, value] = [line.slice(0, at), line.slice(at + 1)];
+  return atFile(place.file, () => envLinesOf(text, variables)).map(({ entry, line }) => {
+    const at = entry.indexOf('=');
+    const [name, value] = [entry.slice(0, at), entry.slice(at + 1)];
     const kept = /^(["']).*\1$/.test(value) ? 'quotes' : / #/.test(value) ? 'comment' : '';
     if (kept !== '' && meaning === 'swarm') {
-      const own = text.split('\n').findIndex((each) => each.includes(line)) + 1;
       notes.push({
-        place: { ...place, line: own },
+        place: { ...place, line },
         path: name,
         text: `includes the ${kept} as part of its value`,
       });

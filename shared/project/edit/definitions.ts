@@ -2,7 +2,7 @@
 
 /** Matches a definition, and captures what precedes the name, the name, the value with its quotes, and what follows the value. */
 export const DEFINITION =
-  /^([ \t]*(?:export[ \t]+)?)([^\s#=:]+)[ \t]*[=:][ \t]*('(?:[^'\\]|\\[\s\S])*'|"(?:[^"\\]|\\[\s\S])*"|[^\r\n]*?)((?:[ \t]+#[^\n]*|[ \t\r]*)(?:\n|$))/gm;
+  /^([ \t]*(?:export[ \t]+)?)([^\s#=:]+)[ \t]*[=:][ \t]*('(?:[^'\\]|\\[\s\S])*'|"(?:[^"\\]|\\[\s\S])*"|(?:[^\r\n]*?[^ \t\r\n])??)((?:[ \t]+#[^\n]*|[ \t\r]*)(?:\n|$))/gm;
 
 /** Returns the name of each definition, and its value as it is written. */
 export function definitionsIn(text: string): [name: string, value: string][] {

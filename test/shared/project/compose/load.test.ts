@@ -88,6 +88,34 @@ test('parseDotenv() parses quotes, comments, variables and multi-line values', (
   t.throws(() => parseDotenv('A=1\nB="x', {}), { message: /^line 2/ });
 });
 
+test('parseDotenv() reads the given variables once, whatever the number of lines', (t) => {
+  let reads = 0;
+  const variables = {
+    get P() {
+      reads++;
+      return 'p';
+    },
+  };
+  const text = Array.from({ length: 1000 }, (_, at) => `V${at}=$P$UNSET\n`).join('');
+  const lines: number[] = [];
+  const found = parseDotenv(`M="a\nb"\n${text}`, variables, { onUnset: (_, at) => lines.push(at) });
+  t.deepEqual([reads, found.V999, lines[0], lines.at(-1)], [1, 'p', 3, 1002]);
+});
+
+test('parseDotenv() refuses values that double in each line', (t) => {
+  t.throws(() => parseDotenv(`A=ab\n${'A=$A$A\n'.repeat(40)}`, {}), {
+    message: /^line 24: the references to variables add more than 16 MiB/,
+  });
+});
+
+test('parseDotenv() treats the names of Object.prototype like any other', (t) => {
+  t.deepEqual(Object.entries(parseDotenv('__proto__=1\ntoString\nA=$__proto__$valueOf', {})), [
+    ['__proto__', '1'],
+    ['toString', undefined],
+    ['A', '1'],
+  ]);
+});
+
 for (const [line, value] of [
   ['A=#1', '#1'],
   ['A=x\t#1 # note', 'x\t#1'],
