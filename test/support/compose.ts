@@ -34,14 +34,18 @@ export function loadFiles(
 }
 
 /** Returns the stack for a single Compose file that cannot reference other files, as in the dashboard. */
-export function stackOf(file: string | object, stack = 'shop'): Stack {
+export function stackOf(
+  file: string | object,
+  stack = 'shop',
+  variables: Record<string, string> = {},
+): Stack {
   const root =
     typeof file === 'string' ? parseYaml(file) : nodeOf(file, { file: '', line: 1, directory: '' });
   const refuse = (path: string) => {
     throw new Error(path);
   };
   const { tree, reading } = loadCompose([root], {
-    variables: {},
+    variables,
     profiles: [],
     files: { parse: refuse, text: refuse },
     unset: () => '',

@@ -17,6 +17,7 @@ import {
   withOverrides,
 } from '../../shared/project/preview/overrides.ts';
 import { readPlan } from '../../shared/project/preview/read-plan.ts';
+import { releaseVariables } from '../../shared/project/preview/release-variables.ts';
 import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, specDifference } from '../../shared/project/steps/io/difference.ts';
@@ -36,7 +37,7 @@ export async function releaseDifference(
     before === undefined ? [] : specsOf(stack, before),
     specsOf(stack, after),
   ]);
-  return compareSpecs(cluster, stack, from, to);
+  return compareSpecs(cluster, stack, from, to, [before, after]);
 }
 
 /** Returns the changes that were made to the `modified` services after a release. */
@@ -48,7 +49,7 @@ export async function modifications(
   const both = await Promise.all([specsOf(stack, number), liveSpecs(cluster, stack)]);
   // The other services can differ too, for example in an autoscaled replica count.
   const [from = [], to = []] = both.map((all) => all.filter(({ Name }) => modified.includes(Name)));
-  return compareSpecs(cluster, stack, from, to);
+  return compareSpecs(cluster, stack, from, to, [number]);
 }
 
 /** The preview of a rollback, and a function that starts exactly that rollback. */
@@ -124,7 +125,13 @@ export async function previewServiceRollback(
   const [before, after, networks] = [plain(Spec), plain(PreviousSpec), await networkNames(cluster)];
   return {
     findings: (await readPlan(cluster, { before, after, networks })).findings,
-    difference: specDifference(before, after, stack, networks),
+    difference: specDifference(
+      before,
+      after,
+      stack,
+      networks,
+      stack === '' ? [] : await releaseVariables(cluster, stack),
+    ),
     start: () => change<ServiceJson>(`services/${id}`, ifUnchanged, '&rollback=previous'),
   };
 }

@@ -10,6 +10,8 @@ import { mountPathOf } from '../../../shared/project/compose/paths.ts';
 import { type Need, readStack, type Stack } from '../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';
+import { variableUses } from '../../../shared/project/edit/variable-uses.ts';
+import { releaseVariables } from '../../../shared/project/preview/release-variables.ts';
 import { type BindPlan, planBinds } from '../../../shared/project/resolve/bind-conflicts.ts';
 import type { StorageChange } from '../../../shared/project/resolve/binds.ts';
 import { desiredFiles, withFileVersions } from '../../../shared/project/resolve/desired-files.ts';
@@ -38,7 +40,6 @@ import type { ComposeBuild } from '../load/builds.ts';
 import type { LoadedStack } from '../load/load.ts';
 import type { HeldChange } from '../load/meanings.ts';
 import { fileSteps, type OutdatedFiles, shipmentSteps } from './file-steps.ts';
-import { fileVariables } from './file-variables.ts';
 import { filesOf, type PlanInput, transitionOf } from './findings.ts';
 import { uncheckedImages, withLiveImages, withWantedImages } from './images.ts';
 import { type Notes, notesOf } from './notes.ts';
@@ -93,7 +94,7 @@ export type StackChange = Readonly<{
 
 /**
  * Compares a loaded stack with the cluster. Before the builds it writes nothing, not even a label. With `hidesVariables`,
- * `difference` also hides the variables of the Compose files in commands, which requires further requests. Without
+ * `difference` also hides the variables of the Compose files outside of `environment`, which requires further requests. Without
  * `rerunsAlone`, unchanged services run again only if another service changes.
  */
 export async function stackChange(
@@ -150,7 +151,10 @@ export async function stackChange(
   const hasSources = features.has('stack-sources');
   const variables =
     hidesVariables && steps.length > 0
-      ? await fileVariables(engine, stack, source, project, specs.length > 0 && hasSources)
+      ? [
+          ...variableUses(Object.fromEntries(source.inputs.composeFiles), project.variables),
+          ...(specs.length > 0 && hasSources ? await releaseVariables(engine, stack) : []),
+        ]
       : undefined;
   return {
     stack,

@@ -51,6 +51,7 @@ import { pendingSpecs, type ServiceSteps, serviceSteps } from './edit-steps.ts';
 import { readSource } from './read-source.ts';
 import type { Source } from './source.ts';
 import { completeSource, withStoredContents } from './stored-values.ts';
+import { sourceUses } from './variable-uses.ts';
 
 /** The hashes that name secrets. The CLI computes the same values with Node's modules. */
 export type Hashes = Pick<BindFiles, 'pack'> & Readonly<{ contentVersion: ContentVersion }>;
@@ -236,6 +237,7 @@ export class EditPreparer {
         services.specs.map(withoutShipments),
         stack,
         this.#deployed.networks,
+        [source, this.#deployed.stored].flatMap(sourceUses),
       ),
       summary: after.storage.summary.filter(
         ({ text }) => !before?.storage.summary.some((line) => line.text === text),

@@ -5,7 +5,8 @@ import { DEFINITION, definitionsIn } from './definitions.ts';
 const REFERENCE = /\$\$|\$\{?([a-z_]\w*)/gi;
 const BARE_NAME = /^[ \t]*(?:export[ \t]+)?([a-z_]\w*)[ \t]*(?:#.*)?\r?$/gim;
 
-const referencesIn = (text: string): string[] =>
+/** Returns the variables that a text interpolates. */
+export const referencesIn = (text: string): string[] =>
   [...text.matchAll(REFERENCE)].flatMap(([, name]) => name ?? []);
 
 /** Returns the variables that a Compose file interpolates or passes to containers. */

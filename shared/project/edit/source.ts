@@ -133,9 +133,9 @@ export type References = Readonly<{
   contentFiles: readonly string[];
 }>;
 
-/** Returns the variables that a source refers to. A Compose file that cannot be parsed is searched as plain text. */
-export function referencesOf({ Files, EnvFiles }: Pick<Source, 'Files' | 'EnvFiles'>): References {
-  const files = Object.values(Files).flatMap((text) => {
+/** Parses Compose files without their build settings. A file that cannot be parsed becomes one string. */
+export function parsedFiles(files: Source['Files']): Node[] {
+  return Object.values(files).flatMap((text) => {
     try {
       return parseYamlDocuments(text).map(withoutBuildSettings);
     } catch (error) {
@@ -143,6 +143,11 @@ export function referencesOf({ Files, EnvFiles }: Pick<Source, 'Files' | 'EnvFil
       return nodeOf(text, { file: '', line: 1, directory: '' });
     }
   });
+}
+
+/** Returns the variables that a source refers to. */
+export function referencesOf({ Files, EnvFiles }: Pick<Source, 'Files' | 'EnvFiles'>): References {
+  const files = parsedFiles(Files);
   return {
     interpolated: new Set([
       ...files.flatMap((file) => composeReferences(file)),

@@ -14,6 +14,7 @@ import { rollbackUpdates } from '../../resolve/bind-copies.ts';
 import { type ClusterApi, ofStack } from '../../steps/apply.ts';
 import { type DifferenceLine, specDifference } from '../../steps/io/difference.ts';
 import { stackPath } from '../../steps/release.ts';
+import { releaseVariables } from '../release-variables.ts';
 
 export type RollbackPreview = Readonly<{
   /** The release that the rollback would record. */
@@ -56,7 +57,11 @@ export async function previewRollback(
     Facts,
   } = await api.post<CreatedReleaseJson>(path, { ...body, DryRun: true });
   if (Release === undefined) throw new Error(`release ${body.To} of stack ${stack} not found`);
-  const [live, networks] = await Promise.all([liveSpecs(api, stack), networkNames(api)]);
+  const [live, networks, uses] = await Promise.all([
+    liveSpecs(api, stack),
+    networkNames(api),
+    releaseVariables(api, stack, [Number(Release.RollbackTo)]),
+  ]);
   const after = Release.Services.flatMap(
     ({ Name, Action, Spec }) =>
       (Action === 'keep' ? live.find((spec) => spec.Name === Name) : Spec) ?? [],
@@ -69,7 +74,7 @@ export async function previewRollback(
     steps: Release.Services.flatMap(({ Action, Name }) =>
       Action === 'keep' ? [] : [{ kind: Action, name: Name }],
     ),
-    difference: specDifference(live, after, stack, networks),
+    difference: specDifference(live, after, stack, networks, uses),
     change: { before: live, after, networks, reported: Facts, keepsData: body.KeepData },
     refusals: [...Refusals, ...binds.refusals],
   };
@@ -79,14 +84,19 @@ export async function liveSpecs(api: ClusterApi, stack: string): Promise<Service
   return (await api.get<ServiceJson[]>(`/services?${ofStack(stack)}`)).map(({ Spec }) => Spec);
 }
 
-/** Like `specDifference`, but reads the names of the networks from the cluster. */
+/** Like `specDifference`, but reads the names of the networks from the cluster, and the variables from the releases with these `numbers`. */
 export async function compareSpecs(
   api: ClusterApi,
   stack: string,
   before: readonly ServiceSpecJson[],
   after: readonly ServiceSpecJson[],
+  numbers: readonly (number | undefined)[],
 ): Promise<readonly DifferenceLine[]> {
-  return specDifference(before, after, stack, await networkNames(api));
+  const [networks, uses] = await Promise.all([
+    networkNames(api),
+    releaseVariables(api, stack, numbers),
+  ]);
+  return specDifference(before, after, stack, networks, uses);
 }
 
 /** Returns the names of the networks by id. */

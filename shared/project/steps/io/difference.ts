@@ -5,9 +5,11 @@ import { writableMeanings } from '../../compose/meaning.ts';
 import { isTree, type Tree } from '../../compose/reader.ts';
 import type { Stack } from '../../compose/stack.ts';
 import { writeStack } from '../../compose/write-stack.ts';
-import { type FileVariables, withoutValues } from '../hidden-values.ts';
+import { type VariableUse, withoutValues } from '../hidden-values.ts';
 
 export type DifferenceLine = Readonly<{ kind: 'added' | 'removed' | 'same' | 'gap'; text: string }>;
+
+type Part = Readonly<{ kind: Exclude<DifferenceLine['kind'], 'gap'>; texts: string[] }>;
 
 /** Number of unchanged context lines shown around each change. */
 const CONTEXT = 3;
@@ -18,13 +20,15 @@ export function differenceOf(
   before: Stack | undefined,
   after: Stack,
   stack: string,
-  variables?: FileVariables,
+  uses: readonly VariableUse[] = [],
 ): readonly DifferenceLine[] {
   const meaningOf = writableMeanings([...(before?.services ?? []), ...after.services], stack);
-  const [old, next] = withoutValues(before?.services ?? [], after.services, variables);
-  const stackYaml = (specs: readonly ServiceSpecJson[], { volumes }: Stack) =>
-    yamlText(sorted(writeStack(specs, stack, (id) => id, volumes, meaningOf)));
-  return lineDifference(before ? stackYaml(old, before) : '', stackYaml(next, after));
+  const versionOf = (version: Stack | undefined) => ({
+    specs: version?.services ?? [],
+    write: (specs: readonly ServiceSpecJson[]) =>
+      version ? writeStack(specs, stack, (id) => id, version.volumes, meaningOf) : {},
+  });
+  return lineDifference(withoutValues(versionOf(before), versionOf(after), uses));
 }
 
 /** Like `differenceOf`, for specs that the cluster has stored. `networks` has the names of the networks by id. */
@@ -33,10 +37,11 @@ export function specDifference(
   after: readonly ServiceSpecJson[],
   stack: string,
   networks: ReadonlyMap<string, string>,
+  uses: readonly VariableUse[],
 ): readonly DifferenceLine[] {
   const meaningOf = writableMeanings([...before, ...after], stack);
-  const stackYaml = (specs: readonly ServiceSpecJson[]) => {
-    if (specs.length === 0) return '';
+  const write = (specs: readonly ServiceSpecJson[]): Tree => {
+    if (specs.length === 0) return {};
     const file = writeStack(specs, stack, (id) => networks.get(id) ?? id, [], meaningOf);
     // Show the digests, because two releases can have different images with the same tag.
     const images = new Map(specs.map((one) => [one.Name, one.TaskTemplate.ContainerSpec?.Image]));
@@ -46,23 +51,22 @@ export function specDifference(
         return [key, isTree(one) && image ? { ...one, image } : one];
       },
     );
-    return yamlText(sorted({ ...file, services: Object.fromEntries(services) }));
+    return { ...file, services: Object.fromEntries(services) };
   };
-  const [old, next] = withoutValues(before, after);
-  return lineDifference(stackYaml(old), stackYaml(next));
+  return lineDifference(withoutValues({ specs: before, write }, { specs: after, write }, uses));
 }
 
-function lineDifference(before: string, after: string): readonly DifferenceLine[] {
-  const parts = diffLines(before, after);
-  if (!parts.some(({ added, removed }) => added || removed)) return [];
+function lineDifference(files: readonly [before: Tree, after: Tree]): readonly DifferenceLine[] {
+  const [before = '', after = ''] = files.map((file) =>
+    'services' in file ? yamlText(sorted(file)) : '',
+  );
+  if (before === after) return [];
+  const parts = partsOf(linesOf(before), linesOf(after));
   const [inBefore, inAfter] = [variableDetector(), variableDetector()];
-  const all = parts.flatMap((part, at): readonly DifferenceLine[] => {
-    const kind = part.added ? 'added' : part.removed ? 'removed' : 'same';
+  const all = parts.flatMap(({ kind, texts }, at): readonly DifferenceLine[] => {
     const isVariable = (text: string) =>
       [kind !== 'added' && inBefore(text), kind !== 'removed' && inAfter(text)].includes(true);
-    const lines = part.value
-      .replace(/\n$/, '')
-      .split('\n')
+    const lines = texts
       // Without their values, the unchanged variables are no useful context.
       .map((text): DifferenceLine => (isVariable(text) && kind === 'same' ? GAP : { kind, text }));
     if (kind !== 'same') return lines;
@@ -72,6 +76,31 @@ function lineDifference(before: string, after: string): readonly DifferenceLine[
     return [...lines.slice(0, head), GAP, ...lines.slice(lines.length - tail)];
   });
   return all.filter((line, at) => line !== GAP || all[at - 1] !== GAP);
+}
+
+const linesOf = (text: string) => text.split('\n').slice(0, -1);
+
+/** Returns the runs of removed, added and unchanged lines. */
+function partsOf(before: readonly string[], after: readonly string[]): Part[] {
+  // The time of `diffLines` grows with the square of the changed lines, so it gets only those that both versions have.
+  const shared = (lines: readonly string[], others: ReadonlySet<string>) =>
+    lines.flatMap((line) => (others.has(line) ? `${line}\n` : [])).join('');
+  const unchanged = diffLines(shared(before, new Set(after)), shared(after, new Set(before)))
+    .filter(({ added, removed }) => !added && !removed)
+    .flatMap(({ value }) => linesOf(value));
+  const parts: Part[] = [];
+  const add = (kind: Part['kind'], text = '') => {
+    if (parts.at(-1)?.kind !== kind) parts.push({ kind, texts: [] });
+    parts.at(-1)?.texts.push(text);
+  };
+  let [old, next] = [0, 0];
+  for (const line of [...unchanged, undefined]) {
+    for (; before[old] !== line; old++) add('removed', before[old]);
+    for (; after[next] !== line; next++) add('added', after[next]);
+    if (line !== undefined) add('same', line);
+    [old, next] = [old + 1, next + 1];
+  }
+  return parts;
 }
 
 /** Returns a function that is called with each line of a file, and reports whether the line is part of an `environment`. */

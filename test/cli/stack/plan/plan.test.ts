@@ -278,28 +278,43 @@ test.serial('a plan is not applied if the stack changes before the answer', asyn
   t.deepEqual([restarted.code, ports()], [0, 1], restarted.stdout);
 });
 
-test.serial('a diff hides the values of variables in commands and health checks', async (t) => {
-  const { write, deploy, diff } = await project('hidden');
-  await write(
-    'compose.yaml',
-    `services:
+test.serial(
+  'a diff hides the values of variables in every field, also for a rollback',
+  async (t) => {
+    const { write, deploy, diff, shoal } = await project('hidden');
+    await write(
+      'compose.yaml',
+      `services:
   cache:
     image: db
     command: serve --requirepass $PASS --token=$TOKEN --workers $COUNT
     environment: {TOKEN: $TOKEN}
+    labels: {password: $PASS}
     healthcheck: {test: "cli -a $PASS ping", disable: false}
     ${FAST}`,
-  );
-  await write('.env', 'PASS=hunter2\nTOKEN=hunter-token\nCOUNT=2');
-  await deploy('--detach');
-  await write('.env', 'PASS=hunter3\nTOKEN=hunter-token\nCOUNT=3');
-  const { stdout } = await diff();
-  t.regex(stdout, /^- +test: cli -a \(old value of PASS\) ping\n\+ .*\(new value of PASS\)/m);
-  t.regex(stdout, /--token=\(value of TOKEN\)\n.*\n- +- "2"\n\+ +- "3"/);
-  await write('.env', '');
-  const outputs = [stdout, (await diff()).stdout, (await diff('--format', 'json')).stdout];
-  t.notRegex(outputs.join(), /hunter/);
-});
+    );
+    await write('.env', 'PASS=hunter2\nTOKEN=hunter-token\nCOUNT=2');
+    await deploy();
+    await write('.env', 'PASS=hunter3\nTOKEN=hunter-token\nCOUNT=3');
+    const { stdout } = await diff();
+    t.regex(stdout, /^- +test: cli -a \(old value of PASS\) ping\n\+ .*\(new value of PASS\)/m);
+    t.regex(
+      stdout,
+      /--token=\(value of TOKEN\)\n.*\n- +- \(old value of COUNT\)\n\+ +- \(new value of COUNT\)/,
+    );
+    await deploy();
+    const rollback = await shoal('stack', 'diff', '--release', '1', 'hidden');
+    t.regex(rollback.stdout, /^\+ +password: \(new value of PASS\)/m, rollback.stderr);
+    await write('.env', '');
+    const outputs = [
+      stdout,
+      rollback.stdout,
+      (await diff()).stdout,
+      (await diff('--format', 'json')).stdout,
+    ];
+    t.notRegex(outputs.join(), /hunter/);
+  },
+);
 
 test.serial('the mounts that docker sorts in an update are not a change', async (t) => {
   const { write, deploy } = await project('sorted');
