@@ -16,6 +16,9 @@ import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.
 import { shownTaskSpec, withStoredTask } from '../../../../shared/model/service/task-defaults.ts';
 import { taskSpec } from './task-spec.ts';
 
+/** Marks a config from `withUpdateConfigs`. With the default of 1, `--update-parallelism 1` would look like no change. */
+const UNSET_PARALLELISM = 2 ** 31 - 1;
+
 /** Returns the spec as inspect and list show it. */
 export function shownSpec(spec: ServiceSpec): ServiceSpec {
   const task = spec.task && shownTaskSpec(spec.task);
@@ -48,6 +51,26 @@ export function shownServiceSpec(
   };
   const full = { ...spec, update: shown(spec.update, false), rollback: shown(spec.rollback, true) };
   return insertDefaults ? withDefaults(full) : shownSpec(full);
+}
+
+/**
+ * Adds update and rollback configs without an order to a service with the Compose life cycle that lacks them. For a flag
+ * such as `--update-delay`, `docker service update` would otherwise create a config with the order stop-first.
+ */
+export function withUpdateConfigs(service: Service): Service {
+  const { spec } = service;
+  if (spec === undefined || isJob(spec) || !hasComposeLifecycle(spec.labels)) return service;
+  const unset = { ...filledUpdate(undefined), parallelism: UNSET_PARALLELISM };
+  const { update = unset, rollback = unset } = spec;
+  return { ...service, spec: { ...spec, update, rollback } };
+}
+
+/** Removes a config that `withUpdateConfigs` has added, unless the client has changed it. */
+function withoutAddedConfig(config: UpdateConfig | undefined): UpdateConfig | undefined {
+  if (config?.parallelism !== UNSET_PARALLELISM) return config;
+  const meant = { ...config, parallelism: 1 };
+  const unchanged = { ...filledUpdate(undefined), failureAction: 'pause' };
+  return sameValue(meant, unchanged) ? undefined : meant;
 }
 
 /**
@@ -99,7 +122,7 @@ export function withStoredParts(given: ServiceSpec, service: Service): ServiceSp
     sameValue(shown(next), shown(before)) ? before : next;
   const keepUpdate = (field: 'update' | 'rollback') => {
     const shown = (config: UpdateConfig | undefined) => shownUpdate(config, given);
-    const [next, before] = [given[field], stored[field]];
+    const [next, before] = [withoutAddedConfig(given[field]), stored[field]];
     const isRollback = field === 'rollback';
     // An order that `insertDefaults` filled in must stay automatic, or it would also apply to a later writable mount.
     const isFilledIn = next?.order === 'start-first' && hasInsertedDefaults(given);

@@ -33,7 +33,7 @@ import { autoscaleStatusJson } from '../json/autoscaling.ts';
 import { orNull } from '../json/meta.ts';
 import { explanationJson, planJson } from '../json/placement.ts';
 import { serviceJson, serviceSpec } from '../json/service.ts';
-import { withStoredParts } from '../json/service-defaults.ts';
+import { withStoredParts, withUpdateConfigs } from '../json/service-defaults.ts';
 import { JsonCache } from '../lists/json-cache.ts';
 import { joinElements, jsonList } from '../lists/json-list.ts';
 import { headOf } from '../lists/list-chunk.ts';
@@ -42,6 +42,7 @@ import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
 import { type PinnedSpec, withPinnedImage } from '../services/cluster-image.ts';
 import { addedHostNames } from '../services/host-name-warnings.ts';
 import { ignoredSettingWarnings, withoutIgnoredSettings } from '../services/ignored-settings.ts';
+import { keptAddressWarnings } from '../services/port-warnings.ts';
 import { asRequested, comparesImages } from '../services/requested-image.ts';
 import { rollbackWarnings } from '../services/rollback-warnings.ts';
 import { checkVersionGates } from '../version-gates.ts';
@@ -127,8 +128,11 @@ async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Pr
   const status = await autoscaleStatus(deps, service, call);
   // Terraform also reports a change for an update config that it did not send.
   const plain = service.automaticOrder ? { ...service, automaticOrder: undefined } : service;
-  const shown = comparesImages(call) ? asRequested(plain) : service;
   const insertDefaults = isTrue(call.query.get('insertDefaults'));
+  // Docker's CLI requests the defaults whenever it prints a service, and omits them when it updates one.
+  const isForUpdate = !insertDefaults && call.headers['user-agent']?.startsWith('Docker-Client/');
+  const editable = isForUpdate ? withUpdateConfigs(service) : service;
+  const shown = comparesImages(call) ? asRequested(plain) : editable;
   if (insertDefaults || shown !== service) {
     return json({
       ...serviceJson(
@@ -231,12 +235,15 @@ async function update(deps: Deps, call: Call): Promise<Reply> {
   const updated = await control.update(request);
   const after = updated.kind?.$case === 'service' ? updated.kind.value : undefined;
   if (after === undefined) return json({ Warnings: null });
+  const ofPorts = keptAddressWarnings(wanted, after.spec);
   if (request.rollback) {
-    const all = [...rollbackWarnings(before, after), ...(after.warnings?.texts ?? [])];
+    const all = [...rollbackWarnings(before, after), ...ofPorts, ...(after.warnings?.texts ?? [])];
     return json({ Warnings: orNull(all) });
   }
-  const ofCluster = await clusterWarnings(deps, call, given, before.spec);
-  return json({ Warnings: warningsOf(given, before, after, [...warnings, ...ofCluster]) });
+  const applied = { ...given, endpoint: after.spec?.endpoint };
+  const ofCluster = await clusterWarnings(deps, call, applied, before.spec);
+  const others = [...warnings, ...ofPorts, ...ofCluster];
+  return json({ Warnings: warningsOf(given, before, after, others) });
 }
 
 /** Returns the warnings that depend on the hosts and on DNS. */

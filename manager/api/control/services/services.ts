@@ -62,6 +62,7 @@ import { checkRoutes, type InScope, scopedHostsOf } from '../ingress/routes.ts';
 import { checkServiceSpec, completeServiceSpec } from '../validation/service-spec.ts';
 import { checkRollbackMounts, resolveVolumeMounts } from '../volumes/volume-mounts.ts';
 import { checkExecLimits } from './exec-limits.ts';
+import { withKeptAddresses } from './kept-addresses.ts';
 import { checkProtectedPorts } from './protected-ports.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
 import { inheritedLogin } from './registry-login.ts';
@@ -81,7 +82,7 @@ export type ServiceUpdateOptions = Readonly<{
   removeAutoscale: boolean;
   /** If true, the stored registry credentials are dropped when the service's image changes to another repository. */
   confinesLogin?: boolean;
-  /** If true, a failed update is tried again even if only the replica count changes. */
+  /** If true, a failed update is tried again even if only the replica count changes, and a port can lose its host address. */
   isDeployment?: boolean;
   inScope?: InScope;
 }>;
@@ -156,7 +157,10 @@ export async function updateService(
       ? precondition(`service ${reference} does not have a previous spec`)
       : invalid('the new service spec is missing');
   }
-  const kept = withAutoscale(withRegistryAuth(wanted, stored, options), stored, options);
+  const bound = options.isDeployment
+    ? wanted
+    : withKeptAddresses(wanted, stored.spec, options.rollback);
+  const kept = withAutoscale(withRegistryAuth(bound, stored, options), stored, options);
   const validated = validateService({ store, roots, clock }, kept, stored.id, options.inScope);
   checkUnchangeable(stored.spec, validated);
   if (options.rollback) checkRollbackMounts(wanted, validated);
