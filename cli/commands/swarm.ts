@@ -9,6 +9,7 @@ import {
   oneArgument,
   positiveInteger,
   requireArguments,
+  switchOf,
   UsageError,
 } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
@@ -47,7 +48,8 @@ export const clusterCreate = command({
       about: 'UDP port for overlay network (VXLAN) traffic (default: 4789)',
     },
     ...ADDRESS_RANGE_FLAG,
-    mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh' },
+    mesh: { about: 'Encrypt the traffic between nodes with a WireGuard mesh (default)' },
+    'no-mesh': { about: 'Do not connect the nodes with WireGuard' },
     'force-new-cluster': {
       about:
         "Recover from the permanent loss of a majority of the managers. This manager keeps the cluster's state and becomes the only manager",
@@ -57,7 +59,7 @@ export const clusterCreate = command({
   examples: [
     'shoal cluster create',
     'shoal cluster create --advertise-addr 10.0.0.1',
-    'shoal cluster create --mesh',
+    'shoal cluster create --no-mesh',
     'shoal cluster create --listen-addr 0.0.0.0:3377 --data-path-port 4790',
   ],
   async run({ engine, flags }) {
@@ -67,7 +69,8 @@ export const clusterCreate = command({
       AdvertiseAddr: flags['advertise-addr'] ?? '',
       DataPathPort: positiveInteger('--data-path-port', flags['data-path-port']),
       ForceNewCluster: flags['force-new-cluster'] === true,
-      ...initialSpec(flags.mesh === true, ranges),
+      // A manager that forces a new cluster ignores the spec, and keeps its settings.
+      ...initialSpec(switchOf(flags, 'mesh') ?? true, ranges),
     });
     await checkNewRanges(ranges, () => engine.get<ClusterJson>('/swarm'));
     await engine.adoptCluster();

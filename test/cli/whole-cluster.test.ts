@@ -1,10 +1,8 @@
 // Runs the commands that show the whole cluster, and the removals that name it, against the real control plane.
 import test, { type ExecutionContext } from 'ava';
-import { readCommandLine } from '../../cli/command-line/io/command-line.ts';
-import { COMMANDS } from '../../cli/commands/all.ts';
-import { engineFor } from '../../cli/follow/io/engine-for.ts';
 import { loadText } from '../../cli/top/load-text.ts';
 import { EngineHost } from '../support/engine-host.ts';
+import { runCommand } from '../support/run-command.ts';
 import { storeProblem } from '../support/stored-problems.ts';
 import { until } from '../support/until.ts';
 
@@ -13,28 +11,7 @@ async function start(t: ExecutionContext) {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const url = `unix://${host.socketPath}`;
-  const shoal = async (line: string, context?: string) => {
-    const request = readCommandLine(line.split(' '), COMMANDS);
-    if (request.kind === 'print') throw new Error(request.text);
-    const engine = engineFor(request.command, () => ({
-      addresses: [url],
-      ...(context && { context }),
-    }));
-    const output = { stdout: '', stderr: '' };
-    const names = ['stdout', 'stderr'] as const;
-    for (const name of names) {
-      process[name].write = (text) => {
-        output[name] += text;
-        return true;
-      };
-    }
-    try {
-      await request.command.run({ ...request, engine });
-    } finally {
-      for (const name of names) Reflect.deleteProperty(process[name], 'write');
-    }
-    return output;
-  };
+  const shoal = (line: string, context?: string) => runCommand(url, line.split(' '), context);
   const label = 'com.docker.stack.namespace=shop';
   const id = (await shoal(`service create -d --name shop_web -l ${label} web:1`)).stdout.trim();
   await until('a running task', async () => host.store.taskCounts(id, undefined).running === 1);
@@ -96,4 +73,18 @@ test('loadText() lists the busiest service first, and marks unknown figures', (t
     text.replace(/ +/g, ' '),
     'NODE STATE CPU MEMORY USED EXPECTED RESERVED SET ASIDE TOTAL\nh1 ready 50% 25% 251MiB ~128MiB 0B unknown 1000MiB\nh2 down - - unknown unknown unknown unknown unknown\n\nWarning: node h2 is down\n\nSERVICE REPLICAS CORES MEMORY\nweb 2/2 1.50 64MiB\napi 0/1 - -\n',
   );
+});
+
+test.serial('cluster create turns on the mesh, unless it has --no-mesh', async (t) => {
+  const host = await EngineHost.start();
+  t.teardown(() => host.close());
+  for (const [flags, mesh] of [
+    [[], true],
+    [['--mesh'], true],
+    [['--no-mesh'], undefined],
+  ] as const) {
+    host.localStatus = { ...host.localStatus, localState: 'inactive' };
+    await runCommand(`unix://${host.socketPath}`, ['cluster', 'create', ...flags]);
+    t.like(host.membershipCalls.at(-1), ['init', { spec: { mesh } }], flags.join());
+  }
 });

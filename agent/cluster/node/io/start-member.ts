@@ -673,6 +673,6 @@ function checkMeshSupport(dataPathPort: number): void {
   if (networkFeatures().includes('encrypted')) return;
   throw new ShoalError(
     'failed-precondition',
-    'cannot enable the mesh: install wireguard-tools, and wireguard-go if the kernel does not support WireGuard',
+    'cannot enable the mesh: install wireguard-tools, and wireguard-go if the kernel does not support WireGuard. To create a cluster without the mesh, use --no-mesh',
   );
 }
