@@ -2,7 +2,7 @@ import { ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { directoryUrl, isLetsEncrypt } from '../../shared/model/http/acme.ts';
 import { printable } from '../../shared/text/text.ts';
-import { oneArgument, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { requireSettings } from '../engine/known-settings.ts';
@@ -21,6 +21,7 @@ type AcmeJson = Readonly<{
   Email: string;
   CARoot: string;
   EABKeyID: string;
+  EABSecret: string;
   DNSForAll: boolean;
   Profile?: string;
 }>;
@@ -53,6 +54,7 @@ const ENABLE_FLAGS = {
   'dns-for-all': {
     about: 'Use the DNS-01 challenge for all host names, instead of only for wildcard names',
   },
+  'no-dns-for-all': { about: 'Use the DNS-01 challenge only for wildcard names (default)' },
   profile: {
     value: 'NAME',
     about: "Certificate profile, such as shortlived (default: the certificate authority's choice)",
@@ -62,7 +64,7 @@ const ENABLE_FLAGS = {
 const acme = command({
   name: 'acme',
   about:
-    "Obtain the routes' certificates from an ACME certificate authority, such as Let's Encrypt",
+    "Obtain the routes' certificates from an ACME certificate authority, such as Let's Encrypt. Settings that you omit keep their values, and an empty value such as --profile= clears a setting",
   takes: 'enable|disable|inspect',
   flags: ENABLE_FLAGS,
   examples: [
@@ -88,10 +90,11 @@ const acme = command({
 });
 
 async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<void> {
-  const { directory, email, 'ca-root': rootPath } = flags;
+  const before = await engine.get<AcmeJson>(ACME_PATH);
+  const { directory = before.Directory, email = before.Email, 'ca-root': rootPath } = flags;
   if (!directory || !email)
     throw new UsageError('"shoal cert acme enable" requires --directory and --email');
-  if (!flags['accept-terms']) {
+  if (!flags['accept-terms'] && directoryUrl(directory) !== before.Directory) {
     // The certificate authority is not contacted before its terms are accepted, not even to look them up.
     const where = isLetsEncrypt(directoryUrl(directory))
       ? 'at https://letsencrypt.org/repository/'
@@ -105,11 +108,11 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
     Directory: directory,
     Email: email,
     AcceptTerms: true,
-    CARoot: rootPath === undefined ? '' : new TextDecoder().decode(bytesIn(rootPath)),
-    EABKeyID: flags['eab-key-id'] ?? '',
-    EABSecret: flags['eab-secret'] ?? '',
-    DNSForAll: flags['dns-for-all'] ?? false,
-    Profile: flags.profile ?? '',
+    CARoot: rootPath ? new TextDecoder().decode(bytesIn(rootPath)) : (rootPath ?? before.CARoot),
+    EABKeyID: flags['eab-key-id'] ?? before.EABKeyID,
+    EABSecret: flags['eab-secret'] ?? before.EABSecret,
+    DNSForAll: switchOf(flags, 'dns-for-all') ?? before.DNSForAll,
+    Profile: flags.profile ?? before.Profile ?? '',
   });
   const terms =
     enabled.TermsOfService && `Accepted terms of service: ${printable(enabled.TermsOfService)}\n`;

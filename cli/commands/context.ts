@@ -63,9 +63,9 @@ const update = command({
     const forgets = flags['forget-cluster'] === true;
     const { name, addresses } = nameAndAddresses(rest, !forgets);
     const { changeContext, requireContext, writeContext } = await store();
-    requireContext(name);
+    const { tie } = requireContext(name);
     if (addresses.length > 0) await writeContext(name, addresses);
-    if (forgets) await changeContext(name, ({ managers }) => ({ managers, tie: undefined }));
+    await changeContext(name, ({ managers }) => ({ managers, tie: forgets ? undefined : tie }));
     printLine(name);
   },
 });

@@ -63,7 +63,8 @@ const enable = command({
     const Provider = flags.provider ?? before.Provider;
     if (Provider === '' || (flags.zone ?? before.Zones).length === 0)
       throw new UsageError('this command requires --provider and --zone');
-    const kept = Provider === before.Provider ? before : { Secret: '', Server: '', TTL: 0 };
+    // The credentials of one provider must not reach another one.
+    const kept = Provider === before.Provider ? before : { Secret: '', Server: '' };
     const unknown = flags.undelegate?.find((host) => !before.Delegated.includes(host));
     if (unknown !== undefined) throw new Error(`${unknown} is not delegated: see "shoal dns ls"`);
     const Zones = zonesOf(before, flags);
@@ -72,7 +73,7 @@ const enable = command({
       Zones,
       Secret: flags.secret ?? kept.Secret,
       Server: flags.server ?? kept.Server,
-      TTL: flags.ttl === undefined ? kept.TTL : ttlOf(flags.ttl),
+      TTL: flags.ttl === undefined ? before.TTL : ttlOf(flags.ttl),
       Delegated: [...before.Delegated, ...(flags.delegate ?? [])].filter(
         (host) => !flags.undelegate?.includes(host),
       ),

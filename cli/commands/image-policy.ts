@@ -1,7 +1,7 @@
 import { UsageError } from '../command-line/arguments.ts';
-import { command } from '../command-line/command.ts';
+import { command, type Flags, type Values } from '../command-line/command.ts';
 import { inputFile } from '../files/io/input-file.ts';
-import { printOutput, warn } from '../output/io/output.ts';
+import { printOutput } from '../output/io/output.ts';
 
 type Policy = Readonly<{
   Keys: readonly string[];
@@ -10,32 +10,38 @@ type Policy = Readonly<{
   LeastSeverity?: string;
 }>;
 
+const POLICY_FLAGS = {
+  'signed-by': {
+    value: 'FILE',
+    many: true,
+    about: 'Require images to be signed by one of these public keys',
+  },
+  'no-signatures': { about: 'Stop requiring signatures' },
+  for: {
+    value: 'REPOSITORY',
+    many: true,
+    about:
+      'Apply the policy only to matching repositories, where * is a wildcard. An empty value selects all images (default)',
+  },
+  'vulnerability-db': {
+    value: 'PATH',
+    about:
+      'Reject images with vulnerabilities listed in this OSV database, which must exist on every node',
+  },
+  'no-vulnerability-check': { about: 'Stop checking images for vulnerabilities' },
+  severity: {
+    value: 'LEVEL',
+    about:
+      'Minimum severity to reject: low, medium, high or critical. An empty value rejects all (default)',
+  },
+  off: { about: 'Remove the policy and allow all images' },
+} as const satisfies Flags;
+
 export const policy = command({
   name: 'policy',
-  about: 'Show or set the image policy, which restricts the images that can run (managers only)',
-  flags: {
-    'signed-by': {
-      value: 'FILE',
-      many: true,
-      about: 'Require images to be signed by one of these public keys',
-    },
-    for: {
-      value: 'REPOSITORY',
-      many: true,
-      about:
-        'Apply the policy only to matching repositories, where * is a wildcard (default: all images)',
-    },
-    'vulnerability-db': {
-      value: 'PATH',
-      about:
-        'Reject images with vulnerabilities listed in this OSV database, which must exist on every node',
-    },
-    severity: {
-      value: 'LEVEL',
-      about: 'Minimum severity to reject: low, medium, high or critical',
-    },
-    off: { about: 'Remove the policy and allow all images' },
-  },
+  about:
+    'Show or change the image policy, which restricts the images that can run. Settings that you omit keep their values (managers only)',
+  flags: POLICY_FLAGS,
   examples: [
     'shoal image policy --vulnerability-db /etc/shoal/debian.zip --severity high',
     'shoal image policy --signed-by ci.pub --for "registry.example/*"',
@@ -44,39 +50,45 @@ export const policy = command({
   ],
   async run({ engine, flags }) {
     const path = '/cluster/image-policy';
-    const { 'signed-by': files = [], for: repositories = [], off = false } = flags;
-    const { 'vulnerability-db': db = '', severity = '' } = flags;
-    const isSet = files.length > 0 || db !== '';
-    const isNarrowed = repositories.length > 0 || severity !== '';
-    if (off ? isSet || isNarrowed : isNarrowed && !isSet) {
-      throw new UsageError(
-        'invalid combination of flags: --for and --severity require --signed-by or --vulnerability-db, and --off must be used alone',
-      );
-    }
-    if (off || isSet) {
-      const keys = await Promise.all(
-        files.map(async (file) => (await inputFile(file)).text.trim()),
-      );
-      const before = await engine.get<Policy>(path);
-      await engine.post(path, {
-        Keys: keys,
-        Repositories: repositories,
-        VulnerabilityDb: db,
-        LeastSeverity: severity,
-      });
-      if (!off && before.Keys.length > 0 && keys.length === 0)
-        warn(
-          'the new policy no longer requires signatures: to keep that, repeat it with --signed-by',
-        );
-      if (!off && before.VulnerabilityDb && db === '')
-        warn(
-          'the new policy no longer checks vulnerabilities: to keep that, repeat it with --vulnerability-db',
-        );
-    }
+    const isChanged = Object.keys(POLICY_FLAGS).some((name) => name !== 'off' && name in flags);
+    if (flags.off && isChanged) throw new UsageError('--off cannot be combined with other flags');
+    if (flags.off) await engine.post(path, { Keys: [], Repositories: [] });
+    else if (isChanged)
+      await engine.post(path, await changedPolicy(await engine.get<Policy>(path), flags));
     const now = await engine.get<Policy>(path);
     printOutput(flags, { json: now, text: policyText(now) });
   },
 });
+
+async function changedPolicy(before: Policy, flags: Values<typeof POLICY_FLAGS>): Promise<Policy> {
+  const { 'signed-by': files, 'vulnerability-db': db, for: patterns, severity } = flags;
+  if (files && flags['no-signatures'])
+    throw new UsageError('--signed-by cannot be combined with --no-signatures');
+  if (db !== undefined && flags['no-vulnerability-check'])
+    throw new UsageError('--vulnerability-db cannot be combined with --no-vulnerability-check');
+  // An unset variable in a script must not turn a check off.
+  if (db === '' || files?.includes(''))
+    throw new UsageError(
+      '--signed-by and --vulnerability-db require a file: to turn a check off, use --no-signatures or --no-vulnerability-check',
+    );
+  const given =
+    files && (await Promise.all(files.map(async (file) => (await inputFile(file)).text.trim())));
+  const Keys = given ?? (flags['no-signatures'] ? [] : before.Keys);
+  const VulnerabilityDb = db ?? (flags['no-vulnerability-check'] ? '' : before.VulnerabilityDb);
+  const hasCheck = Keys.length > 0 || Boolean(VulnerabilityDb);
+  const repositories = patterns?.filter((pattern) => pattern !== '');
+  if (!hasCheck && repositories?.length)
+    throw new UsageError('--for requires --signed-by or --vulnerability-db');
+  if (!VulnerabilityDb && severity) throw new UsageError('--severity requires --vulnerability-db');
+  return {
+    Keys,
+    Repositories: hasCheck ? (repositories ?? before.Repositories) : [],
+    ...(VulnerabilityDb && {
+      VulnerabilityDb,
+      LeastSeverity: severity ?? before.LeastSeverity ?? '',
+    }),
+  };
+}
 
 function policyText(policy: Policy): string {
   const { Keys, Repositories, VulnerabilityDb: db = '', LeastSeverity: minSeverity = '' } = policy;

@@ -113,7 +113,7 @@ export const clusterReboot = command({
     window: {
       value: 'TIMES',
       about:
-        'Instead of rebooting now, set the weekly window, for example "Sun 03:00-05:00", or remove it with "off"',
+        'Instead of rebooting now, set the weekly window, for example "Sun 03:00-05:00", or remove it with "off". An existing window keeps the settings that you omit',
     },
     'time-zone': {
       value: 'ZONE',
@@ -129,7 +129,7 @@ export const clusterReboot = command({
     'shoal cluster reboot --window "Sun 03:00-05:00" --time-zone Europe/Berlin',
   ],
   async run({ engine, flags, rest }) {
-    const { window, 'time-zone': TimeZone = '', force: Force = false, detach = false } = flags;
+    const { window, 'time-zone': zone, force: Force = false, detach = false } = flags;
     const AllowDowntime = flags['allow-downtime'];
     const isDryRun = flags['dry-run'] === true;
     const TimeoutMs = timeoutMs(flags.timeout);
@@ -140,13 +140,18 @@ export const clusterReboot = command({
       );
     if (window === 'off' && (TimeoutMs ?? LBDelayMs) !== undefined)
       throw new UsageError('"--window off" cannot be combined with --timeout or --lb-delay');
-    if (window === undefined && TimeZone !== '')
+    if (window === undefined && zone !== undefined)
       throw new UsageError('--time-zone requires --window');
     const { readStatus, runPlan } = await plans();
-    const { Nodes } = await readStatus(engine);
+    const { Nodes, Window: before } = await readStatus(engine);
     if (window !== undefined) {
-      const Window =
-        window === 'off' ? undefined : { Times: window, TimeZone, TimeoutMs, LBDelayMs };
+      const changed = {
+        Times: window,
+        TimeZone: zone ?? before?.TimeZone ?? '',
+        TimeoutMs: TimeoutMs ?? before?.TimeoutMs,
+        LBDelayMs: LBDelayMs ?? before?.LBDelayMs,
+      };
+      const Window = window === 'off' ? undefined : changed;
       await requiringSupport(
         { 'timeout with --window': TimeoutMs, 'lb-delay': LBDelayMs },
         engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window }),

@@ -2,7 +2,7 @@ import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { parseDuration } from '../../shared/docker/duration.ts';
 import { readLocations } from '../../shared/project/resolve/volume-locations.ts';
-import { oneArgument, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
@@ -69,6 +69,7 @@ const drain = command({
       about:
         'Leave local volumes on the node instead of moving them, for example before a reboot. The tasks that use these volumes stop, and start again when you activate the node',
     },
+    'no-keep-volumes': { about: 'Move the local volumes that an earlier --keep-volumes has left' },
     ...ALLOW_DOWNTIME,
     wait: { about: 'Wait until the tasks have stopped and their replacements run' },
   },
@@ -91,11 +92,11 @@ const drain = command({
       Nodes: [ID],
       TimeoutMs: INVENTORY_MS,
     });
-    // Overriding the availability rule for a drain in progress keeps the other settings of that drain.
-    const kept = allowsDowntime && Spec.Availability === 'drain' ? Spec : undefined;
+    // A drain in progress keeps the settings that the command omits.
+    const kept = Spec.Availability === 'drain' ? Spec : undefined;
     const keptUntil = flags.deadline === undefined ? kept?.DrainUntil : undefined;
     const DrainUntil = keptUntil ?? Math.round(Date.now() + withinMs);
-    const keepsVolumes = flags['keep-volumes'] === true || kept?.KeepVolumes === true;
+    const keepsVolumes = switchOf(flags, 'keep-volumes') ?? kept?.KeepVolumes === true;
     // Daemons of earlier releases do not know the field, so it is sent only if it matters.
     const volumes = (keepsVolumes || 'KeepVolumes' in Spec) && { KeepVolumes: keepsVolumes };
     const downtime = allowsDowntime && { AllowDowntime: true };

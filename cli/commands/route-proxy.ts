@@ -66,19 +66,20 @@ const UPDATE_FLAGS = {
   'access-log-driver': {
     value: 'DRIVER',
     about:
-      'Also send the access log to this log driver. The flag replaces the earlier driver options with those from --access-log-opt. An empty value stops sending the log to a driver',
+      'Also send the access log to this log driver. A different driver starts without the earlier options. An empty value stops sending the log to a driver',
   },
   'access-log-opt': {
     value: 'KEY=VALUE',
     many: true,
-    about: 'Option for the log driver in --access-log-driver',
+    about:
+      'Set an option of the log driver, and keep its other options. KEY= removes an option, and an empty value removes all',
   },
 } as const satisfies Flags;
 
 export const proxyUpdate = command({
   name: 'proxy update',
   about:
-    "Change the settings of the HTTP proxies. The values that you pass for a repeatable flag replace all of that setting's current values",
+    'Change the settings of the HTTP proxies. Settings that you omit keep their values. The values of --constraint and --trusted-proxy replace the current list',
   flags: UPDATE_FLAGS,
   examples: [
     'shoal route proxy update --constraint node.labels.edge==true',
@@ -89,7 +90,7 @@ export const proxyUpdate = command({
     'shoal route proxy update --constraint ""',
   ],
   async run({ engine, flags }) {
-    const changed = changedSettings(flags);
+    const changed = changedSettings(flags, await engine.get<Settings>(PATH));
     await requireSettings(engine, PATH, Object.keys(changed));
     await engine.post(PATH, changed);
     const settings = await engine.get<Settings>(PATH);
@@ -97,11 +98,18 @@ export const proxyUpdate = command({
   },
 });
 
-function changedSettings(flags: Values<typeof UPDATE_FLAGS>): Partial<Settings> {
+function changedSettings(flags: Values<typeof UPDATE_FLAGS>, before: Settings): Partial<Settings> {
   const { constraint, 'trusted-proxy': trusted, 'proxy-protocol': protocol } = flags;
   const { 'http-port': http, 'https-port': https } = flags;
   const { 'default-route': route, 'default-certificate': certificate } = flags;
   const { 'access-log': log, 'access-log-driver': driver, 'access-log-opt': options } = flags;
+  const keepsOptions =
+    (driver ?? before.AccessLogDriver) === before.AccessLogDriver && !options?.includes('');
+  const merged = Object.entries({
+    ...(keepsOptions && before.AccessLogOptions),
+    ...Object.fromEntries(filled(options ?? []).map(logOptionOf)),
+  });
+  const AccessLogOptions = Object.fromEntries(merged.filter(([, value]) => value !== ''));
   const changed = {
     ...(constraint && { Constraints: filled(constraint) }),
     ...(http !== undefined && { HTTPPort: portOf('http-port', http) }),
@@ -111,8 +119,8 @@ function changedSettings(flags: Values<typeof UPDATE_FLAGS>): Partial<Settings> 
     ...(certificate !== undefined && { DefaultCertificate: certificate }),
     ...(protocol !== undefined && { ProxyProtocol: isYes('proxy-protocol', protocol) }),
     ...(log !== undefined && { AccessLog: isYes('access-log', log) }),
-    ...(driver !== undefined && { AccessLogDriver: driver, AccessLogOptions: {} }),
-    ...(options && { AccessLogOptions: Object.fromEntries(filled(options).map(logOptionOf)) }),
+    ...(driver !== undefined && { AccessLogDriver: driver, AccessLogOptions }),
+    ...(options && { AccessLogOptions }),
   };
   if (Object.keys(changed).length > 0) return changed;
   throw new UsageError('no setting to change: use at least one flag');

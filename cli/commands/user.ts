@@ -1,5 +1,5 @@
 import { scopeText, type UserJson } from '../../shared/docker/api/users.ts';
-import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, requireArguments, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { SCOPE_FLAGS, scopeBody, timeText } from '../command-line/scope.ts';
 import { readToken } from '../files/io/input-file.ts';
@@ -86,19 +86,37 @@ const rm = command({
 const role = command({
   name: 'role',
   about:
-    "Replace a user's role and scope. The scope is the set of objects that the user can access, as selected by --prefix and --label",
+    "Change a user's role, scope or hosts permission. The scope is the set of objects that the user can access. It stays the same unless --prefix, --label or --unscoped replaces it, or the user becomes an admin",
   takes: 'NAME ROLE',
-  flags: PERMISSION_FLAGS,
+  flags: {
+    ...PERMISSION_FLAGS,
+    'no-use-hosts': { about: 'Revoke the permission that --use-hosts grants' },
+    unscoped: { about: "Remove the user's scope, which allows access to all objects" },
+  },
   examples: ['shoal user role ann operator --prefix shop_', 'shoal user role ann admin'],
   async run({ engine, flags, rest }) {
     const [name, wanted, ...more] = rest;
     if (name === undefined || wanted === undefined || more.length > 0) {
       throw new UsageError('this command requires exactly two arguments: a user name and a role');
     }
+    const hasScope = (flags.prefix ?? flags.label) !== undefined;
+    if (hasScope && flags.unscoped)
+      throw new UsageError('--unscoped cannot be combined with --prefix or --label');
+    const users = await engine.get<readonly UserJson[]>('/users');
+    const before = users.find(({ Name, ID }) => Name === name || ID === name);
+    if (before === undefined) throw new Error(`user ${name} not found: see "shoal user ls"`);
+    // An admin has the hosts permission only through the role.
+    const hadHosts = before.Hosts && before.Role !== 'admin';
+    const hosts = switchOf(flags, 'use-hosts');
+    if (hosts === undefined && hadHosts && wanted === 'viewer' && before.Role !== 'viewer')
+      throw new UsageError(
+        `${name} has the hosts permission, which gives even a viewer root access to the hosts: add --no-use-hosts or --use-hosts`,
+      );
+    const replacesScope = hasScope || flags.unscoped || wanted === 'admin';
     await engine.post(`${path(name)}/update`, {
       Role: wanted,
-      ...scopeBody(flags),
-      Hosts: flags['use-hosts'] ?? false,
+      ...(replacesScope ? scopeBody(flags) : { Prefixes: before.Prefixes, Labels: before.Labels }),
+      Hosts: hosts ?? hadHosts,
     });
     printLine(name);
   },

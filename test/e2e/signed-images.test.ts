@@ -138,8 +138,8 @@ test.serial(
 
     know('1.1.0');
     t.is((await cluster.running(h1, 'app', 2)).length, 2);
-    const { stderr } = await runShoal(h1, 'image', 'policy', '--signed-by', 'ci.pub');
-    t.regex(stderr, /no longer checks vulnerabilities/);
+    const { stdout } = await runShoal(h1, 'image', 'policy', '--signed-by', 'ci.pub');
+    t.regex(stdout, /must have no vulnerabilities.*\n.*must be signed/);
     await shoal(h1, 'cluster', 'policy', '--off');
   },
 );

@@ -8,7 +8,7 @@ import type {
 } from '../../../shared/docker/api/git.ts';
 import { parseGitAddress, repositoryName } from '../../../shared/git/address.ts';
 import { HOSTS_WARNING } from '../../../shared/git/text.ts';
-import { UsageError } from '../../command-line/arguments.ts';
+import { switchOf, UsageError } from '../../command-line/arguments.ts';
 import type { Flags, Values } from '../../command-line/command.ts';
 import { parseTimeoutMs } from '../../command-line/timeout-flag.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -67,6 +67,7 @@ export const FOLLOW_FLAGS = {
     about:
       'Allow host paths and other host access. Everyone who can push then has root access to the servers',
   },
+  'no-use-hosts': { about: 'Revoke the access that --use-hosts allows' },
   timeout: {
     value: 'DURATION',
     about:
@@ -77,7 +78,7 @@ export const FOLLOW_FLAGS = {
 
 type FollowFlags = Values<typeof FOLLOW_FLAGS>;
 
-/** Without `url`, changes the given settings of the branch that the stack already follows. */
+/** If the stack already follows a branch, changes only the given settings. */
 export async function followBranch(
   engine: Engine,
   flags: FollowFlags,
@@ -85,17 +86,22 @@ export async function followBranch(
 ): Promise<void> {
   if (url !== undefined) parseGitAddress(url);
   // Without a URL, --path can correct the directory of the stack that is followed already.
-  const local = url === undefined ? flags : await localProjectFlags(flags, flags.path);
+  const selection = withoutEmptyValues(flags);
+  const local = url === undefined ? selection : await localProjectFlags(selection, flags.path);
   const stack =
     url === undefined
-      ? await requireStack(engine, flags)
+      ? await requireStack(engine, selection)
       : ((await findStack(engine, local)) ??
         (repositoryName(flags.path ?? '') || repositoryName(url)));
   const earlier = (await listSources(engine)).find(({ Stack }) => Stack === stack)?.Settings;
   const base =
     url === undefined
       ? (earlier ?? (await readSource(engine, stack)).Settings)
-      : { URL: url, Branch: 'main' };
+      : { Branch: 'main', ...earlier, URL: url };
+  if (earlier?.UseHosts && earlier.URL !== base.URL && switchOf(flags, 'use-hosts') === undefined)
+    throw new UsageError(
+      `stack ${stack} has access to the hosts, which everyone who can push to the new repository would get: add --use-hosts or --no-use-hosts`,
+    );
   const wanted = withFlags(base, flags);
   const isSsh = parseGitAddress(wanted.URL).protocol === 'ssh';
   if (isSsh && flags['token-file'] !== undefined)
@@ -119,6 +125,12 @@ export async function followBranch(
     postGit(engine, gitPath(stack), { ...wanted, EnvFiles, HostKey, Token: token });
   let source = await submit(Token);
   printLine(`Stack ${stack} follows the branch ${wanted.Branch} of ${wanted.URL}`);
+  if (source.Paused !== undefined) {
+    printKey(source);
+    return printNote(
+      `Deployment from Git stays paused, because ${source.Paused}. To continue, run "shoal git resume --stack ${stack}".\n`,
+    );
+  }
   if (flags.detach) return printKey(source);
   source = await watchSource(engine, source);
   const isDenied = () => source.AccessFailure?.Kind === 'denied';
@@ -145,21 +157,28 @@ export async function followBranch(
   reportSource(source);
 }
 
+/** Omits the empty values, which reset a setting and select no local project. */
+function withoutEmptyValues(flags: FollowFlags): FollowFlags {
+  return Object.fromEntries(Object.entries(flags).filter(([, value]) => String(value) !== ''));
+}
+
 function withFlags(base: GitSettingsJson, flags: FollowFlags): GitSettingsJson {
   const portable = (path: string) =>
     posix.normalize(path.replaceAll('\\', '/')).replace(/(?<=.)\/$/, '');
   const timeoutMs =
     flags.timeout === undefined ? undefined : Math.ceil(parseTimeoutMs(flags.timeout));
+  const paths = (given: readonly string[]) => given.filter(Boolean).map(portable);
+  const UseHosts = switchOf(flags, 'use-hosts');
   if (timeoutMs === 0) throw new UsageError('--timeout must be more than 0');
   return {
     ...base,
     ...(flags.branch !== undefined && { Branch: flags.branch }),
     ...(flags.path !== undefined && { Path: portable(flags.path).replace(/^\.$/, '') }),
-    ...(flags['compose-file'] && { ComposeFiles: flags['compose-file'].map(portable) }),
-    ...(flags['env-file'] && { EnvFiles: flags['env-file'].map(portable) }),
-    ...(flags.profile && { Profiles: flags.profile }),
+    ...(flags['compose-file'] && { ComposeFiles: paths(flags['compose-file']) }),
+    ...(flags['env-file'] && { EnvFiles: paths(flags['env-file']) }),
+    ...(flags.profile && { Profiles: flags.profile.filter(Boolean) }),
     ...(flags.environment !== undefined && { Environment: flags.environment }),
-    ...(flags['use-hosts'] !== undefined && { UseHosts: flags['use-hosts'] }),
+    ...(UseHosts !== undefined && { UseHosts }),
     ...(timeoutMs !== undefined && { TimeoutMs: timeoutMs }),
   };
 }

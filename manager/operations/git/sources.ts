@@ -104,7 +104,10 @@ function actionsOf(
   if (change?.$case === 'follow') {
     checkPermission(caller, 'change', nameless('cluster'));
     checkFeature(view, 'git-sources');
-    const next = resumed(view, followed(stack, source, change.value, nowMs), nowMs);
+    const changed = followed(stack, source, change.value, nowMs);
+    checkObstacle(view, stack);
+    // A new setting must not undo the rollback or the manual deployment that has caused a pause.
+    const next = changed.paused === '' ? resumed(view, changed, nowMs) : changed;
     return source ? sourceActions(next) : [REQUIRE_GIT, createAction('gitSource', next)];
   }
   if (source === undefined)
@@ -149,11 +152,15 @@ function followed(
     : { ...withCommit(next, undefined), head: '', accessFailure: undefined };
 }
 
+function checkObstacle(view: ReadView, stack: string): void {
+  const obstacle = obstacleOf(view, stack);
+  if (obstacle !== undefined)
+    throw precondition(`cannot deploy stack ${stack} from Git: ${obstacle}`);
+}
+
 /** Requests a poll. The commit of an earlier poll is forgotten, because the branch can have moved during a pause. */
 function resumed(view: ReadView, source: GitSource, nowMs: number): GitSource {
-  const obstacle = obstacleOf(view, source.id);
-  if (obstacle !== undefined)
-    throw precondition(`cannot deploy stack ${source.id} from Git: ${obstacle}`);
+  checkObstacle(view, source.id);
   const next = { ...source, paused: '', syncsRequested: source.syncsRequested + 1 };
   if (source.paused === '') return next;
   const { commit } = withoutAttempt(source);

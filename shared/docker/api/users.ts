@@ -6,6 +6,7 @@ export type PermissionsJson = ScopeJson & Readonly<{ Role: string; Hosts: boolea
 
 export type UserJson = PermissionsJson &
   Readonly<{
+    ID?: string;
     Name: string;
     /** The number of the user's API tokens. */
     Tokens: number;
