@@ -1,10 +1,10 @@
+import { loginKey } from '../../shared/docker/login.ts';
 import { fileVariables } from '../../shared/project/values/file-variables.ts';
 import { variableProblem } from '../../shared/project/values/names.ts';
 import { readValues, type StoredValues } from '../../shared/project/values/stored.ts';
 import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { loginKey } from '../engine/registry-login.ts';
 import { printHint, warn } from '../output/io/output.ts';
 import { YES } from '../output/io/removal.ts';
 import { importInputs, importLogins, storeValues } from '../project/io/import-values.ts';

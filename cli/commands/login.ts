@@ -1,6 +1,6 @@
+import { loginKey } from '../../shared/docker/login.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { loginKey } from '../engine/registry-login.ts';
 import { removeLogin, storeLogin } from '../image/io/registry-logins.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { readCredential } from '../terminal/io/prompt.ts';
@@ -8,7 +8,7 @@ import { readCredential } from '../terminal/io/prompt.ts';
 export const login = command({
   name: 'login',
   about:
-    'Check the credentials for a registry, and store them on this machine for builds and --with-registry-auth',
+    'Check the credentials for a registry, and store them on this machine for builds and deployments',
   takes: 'REGISTRY',
   flags: {
     username: { value: 'NAME', about: 'User name (required)' },

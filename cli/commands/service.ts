@@ -13,8 +13,10 @@ import {
 import { serviceBuilder } from '../build/io/service-builder.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
+import { REGISTRY_AUTH_FLAGS } from '../command-line/registry-auth-flags.ts';
 import { envFile } from '../files/io/input-file.ts';
 import { yamlFile } from '../files/io/yaml-file.ts';
+import { useRegistryLogins } from '../image/io/use-logins.ts';
 import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
 import { serviceDetails } from '../output/details.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
@@ -86,6 +88,7 @@ const create = command({
     },
     'limit-memory': { value: 'SIZE', about: 'Memory limit per task, for example 64m' },
     'limit-cpu': { value: 'CPUS', about: 'CPU limit per task in cores, for example 0.5' },
+    ...REGISTRY_AUTH_FLAGS,
     ...DETACH,
   },
   waits: true,
@@ -118,6 +121,7 @@ const create = command({
       const refusal = await creationRefusal(engine, body);
       if (refusal !== undefined) throw new Error(refusal);
     }
+    await useRegistryLogins(engine, flags);
     const { ID, Warnings } = await createService(engine, body, flags.name, image);
     printLine(ID);
     Warnings?.forEach(warn);
@@ -242,6 +246,7 @@ const update = command({
     build: { value: 'PATH', about: 'Build an image from this build context and deploy it' },
     ...BUILD_FLAGS,
     ...BUILD_ON_FLAG,
+    ...REGISTRY_AUTH_FLAGS,
     ...DETACH,
   },
   waits: true,
@@ -258,6 +263,7 @@ const update = command({
       flags.image === undefined
         ? await build([imageRepository(Spec)], buildOptions(flags.build ?? '', flags))
         : [flags.image];
+    await useRegistryLogins(engine, flags);
     const stopped = await incompleteDataWarnings(engine, { service: [ID] }, 'update');
     const warnings = await updateService(engine, ID, {
       change: (current) => withImage(current.Spec, image),

@@ -54,6 +54,7 @@ const ERRORS = {
   'connection-refused': /connection refused|\bECONNREFUSED\b/i,
   'not-tls': /wrong version number|packet length/,
   'untrusted-certificate': /self.signed certificate|unable to (get|verify) /,
+  'pull-denied': /^pull access denied/,
   'registry-denied': /^denied/,
   'registry-unavailable':
     /received unexpected HTTP status: 5|toomanyrequests|manifest for \S+ not found|\b(ECONNREFUSED|ECONNRESET|ETIMEDOUT|EAI_AGAIN|ENOTFOUND|E(HOST|NET)UNREACH)\b/,

@@ -618,7 +618,7 @@ const TABLE = {
   mesh: {
     title: 'the encrypted mesh',
     usage:
-      '`shoal cluster create --mesh` or `shoal cluster update --mesh`. While the feature is in use, nodes with an older version cannot connect to the managers.',
+      '`shoal cluster init`, `shoal cluster create` or `shoal cluster update --mesh`. While the feature is in use, nodes with an older version cannot connect to the managers.',
     since: '0.3.0',
     detect: { cluster: ({ mesh }) => mesh },
     requiredInLog: true,
@@ -866,6 +866,15 @@ const TABLE = {
     usage:
       'Automatic. A deployment copies the project files that you have changed into the volume of a [writable bind mount](compose.md#updates-of-writable-binds). If a task has written to that volume, a node with an older version cannot copy any file into it, and the deployment reports a conflict.',
     since: '0.7.0',
+    detect: {},
+    requiredInLog: false,
+  },
+  'fallback-logins': {
+    title: 'registry logins without --with-registry-auth',
+    usage:
+      'Automatic. Until all managers support the feature, a deployment sends your registry login only with `--with-registry-auth`.',
+    since: '0.8.0',
+    // An older leader would replace the login that a service has stored.
     detect: {},
     requiredInLog: false,
   },

@@ -186,6 +186,12 @@ export class Engine {
     return (await this.#json('GET', `${path}${mark}${query}`)) as T;
   }
 
+  /** Sends a GET request with the given registry credentials or with none, regardless of `useLogins`. */
+  async getWithLogin(path: string, login: string | undefined): Promise<unknown> {
+    const headers = login === undefined ? {} : { 'x-registry-auth': login };
+    return JSON.parse(await this.#text('GET', path, headers));
+  }
+
   /**
    * Reads something that the command can do without, such as a search on another node. The request is not repeated, and ends
    * at `deadline`. There is no result then, or if the daemon has refused it or is unreachable.

@@ -74,6 +74,8 @@ async function deployCommit(
   const flags = {
     stack,
     prune: true,
+    // The logins of the manager's own user must not reach a stack.
+    'no-with-registry-auth': true,
     'compose-file': composeFiles,
     'env-file': envFiles,
     profile: profiles,

@@ -2,9 +2,9 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { StringMap } from '../../../shared/docker/api/common.ts';
+import { registryOf } from '../../../shared/docker/login.ts';
 import { isTree, type Tree } from '../../../shared/project/compose/reader.ts';
 import { dockerDirectory, writeSettings } from '../../engine/io/contexts.ts';
-import { registryOf } from '../../engine/registry-login.ts';
 import { inputFile } from '../../files/io/input-file.ts';
 import { IS_WINDOWS } from '../../files/io/local-system.ts';
 
@@ -48,6 +48,12 @@ export async function buildLogins(stored: StringMap = {}): Promise<string | unde
 /** Returns the credentials for a registry from `docker login`, or undefined if there are none. */
 export async function localLogin(registry: string): Promise<object | undefined> {
   return loginFor(await dockerConfig(), registry);
+}
+
+/** Returns the registries for which `docker login` can have credentials, without running a credential helper. */
+export async function localRegistries(): Promise<string[]> {
+  const { auths, credHelpers } = await dockerConfig();
+  return Object.keys({ ...auths, ...credHelpers });
 }
 
 function storedLogins(stored: StringMap): [string, object][] {
@@ -103,7 +109,9 @@ async function loginFor(config: Config, registry: string): Promise<object | unde
   return login && { ...login, serveraddress: registry };
 }
 
-const encoded = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
+/** Encodes credentials for an HTTP header. */
+export const encoded = (value: object): string =>
+  Buffer.from(JSON.stringify(value)).toString('base64url');
 
 /**
  * Parses a JSON object. Throws `errorMessage` instead of the parser's error, which could quote a password from the

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { StackValuesChangeJson } from '../../../shared/docker/api/stack-values.ts';
+import { loginKey } from '../../../shared/docker/login.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { parseDotenv } from '../../../shared/project/compose/dotenv.ts';
 import { atFile } from '../../../shared/project/compose/environment.ts';
@@ -16,7 +17,6 @@ import {
 } from '../../../shared/project/values/stored.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { loginKey } from '../../engine/registry-login.ts';
 import { bytesIn, inputFile } from '../../files/io/input-file.ts';
 import { localLogin } from '../../image/io/registry-logins.ts';
 import { printLine, warn } from '../../output/io/output.ts';

@@ -2,6 +2,7 @@ import type { FileChoices } from '../../../shared/project/resolve/bind-conflicts
 import type { ImageRules } from '../../../shared/project/resolve/image-choice.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import type { Flags } from '../../command-line/command.ts';
+import { REGISTRY_AUTH_FLAGS } from '../../command-line/registry-auth-flags.ts';
 import { PROJECT_FLAGS } from '../../project/project-flags.ts';
 
 export const CONFLICT_FLAGS = {
@@ -51,9 +52,7 @@ export const LOAD_FLAGS = {
       'Interpret the Compose file as "docker compose" does, even for existing services that were deployed with the rules of "docker stack deploy". "stack diff" lists the settings that would change',
   },
   ...CONFLICT_FLAGS,
-  'with-registry-auth': {
-    about: 'Send the registry credentials from "shoal login" or "docker login" to the nodes',
-  },
+  ...REGISTRY_AUTH_FLAGS,
   pull: {
     value: 'WHEN',
     about:

@@ -30,7 +30,7 @@ import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import { fingerprintsOf } from '../../../shared/shipped/io/fingerprints.ts';
 import type { Call } from '../../command-line/command.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { registryLogins } from '../../image/io/registry-logins.ts';
+import { useRegistryLogins } from '../../image/io/use-logins.ts';
 import { projectWithValues } from '../../project/io/project-values.ts';
 import type { ProjectFiles } from '../../project/io/read-project.ts';
 import { servicesIn } from '../../project/stack-name.ts';
@@ -95,9 +95,7 @@ export async function load(
   { flags, rest, checkName, prefersStored, keepsTags }: Selection,
 ): Promise<LoadedStack> {
   const { source, stack } = await projectWithValues(engine, { flags, rest, prefersStored });
-  const { Logins } = source.stored;
-  if (flags['with-registry-auth'] || Object.keys(Logins).length > 0)
-    engine.useLogins(await registryLogins(Logins, flags['with-registry-auth'] === true), Logins);
+  await useRegistryLogins(engine, flags, source.stored.Logins);
   await checkName?.(source, stack);
   return resolveProject(engine, source, {
     stack,

@@ -132,6 +132,6 @@ function pullCause(reason: string, error: string | undefined): Cause {
     return { reason, remedy, kind: 'setup' };
   }
   const remedy =
-    'Check the name and the tag of the image. If it is private, run "shoal login" and deploy with --with-registry-auth.';
+    'Check the name and the tag of the image. If it is private, run "shoal login" and deploy again. To replace a stored login, deploy with --with-registry-auth.';
   return { reason, remedy, kind: 'permanent' };
 }

@@ -7,8 +7,7 @@ import type { ImageChoice } from './image-choice.ts';
 import type { Shipment } from './shipments.ts';
 
 const HOLDS = { data: 'an upgrade can convert data', policy: 'the pull policy keeps it' };
-const CLI_REMEDY =
-  "Check the image's name and its registry, and add --with-registry-auth if that needs a login. If only other nodes can pull the image, use --pull missing";
+const CLI_REMEDY = `Check the image's name and its registry, and run "shoal login" if that needs a login. If only other nodes can pull the image, use --pull missing`;
 
 /** Returns the inputs of a converted stack that its deployment does not bring up to date. `ofBinds` are the findings of `planBinds`. */
 export function skippedInputsOf(
@@ -82,6 +81,6 @@ function skippedImage(service: string, choice: ImageChoice): SkippedInput | unde
   if (unavailable !== undefined) return unavailableImage(service, choice, CLI_REMEDY);
   if (problem === undefined) return undefined;
   if (!isRequired) return { ...input, result: 'unchecked', reason: problem };
-  const reason = `${problem}. Deploy again when the registry is available, and add --with-registry-auth if it needs a login. To deploy with the image that the cluster has, use --pull missing`;
+  const reason = `${problem}. Deploy again when the registry is available, and run "shoal login" if it needs a login. To deploy with the image that the cluster has, use --pull missing`;
   return { ...input, result: 'not-applied', reason };
 }

@@ -2,8 +2,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { imageOfCall, registryOf } from '../../../cli/engine/registry-login.ts';
+import { imageOfCall } from '../../../cli/engine/registry-login.ts';
 import { registryLogins } from '../../../cli/image/io/registry-logins.ts';
+import { registryOf } from '../../../shared/docker/login.ts';
 
 test('the registry of an image has the same name as in docker login', (t) => {
   const hub = 'https://index.docker.io/v1/';

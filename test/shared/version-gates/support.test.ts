@@ -17,6 +17,7 @@ test('every name that was ever announced is still announced', (t) => {
   const unreleased: readonly string[] = [
     'bind-merges',
     'data-deletion',
+    'fallback-logins',
     'image-checks',
     'stack-values',
     'internal-routes',

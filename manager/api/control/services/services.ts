@@ -65,7 +65,7 @@ import { checkExecLimits } from './exec-limits.ts';
 import { withKeptAddresses } from './kept-addresses.ts';
 import { checkProtectedPorts } from './protected-ports.ts';
 import { checkPortConflicts, resolveReferences } from './references.ts';
-import { inheritedLogin } from './registry-login.ts';
+import { inheritedLogin, isFallbackLogin, isLoginFor } from './registry-login.ts';
 import { type Counted, countedSpec } from './scaled-replicas.ts';
 import { withTrialTask } from './trial-task.ts';
 import { checkUpdateCapacity } from './update-capacity.ts';
@@ -313,7 +313,9 @@ function withRegistryAuth(
   { registryAuthFrom, rollback, confinesLogin = false }: ServiceUpdateOptions,
 ): ServiceSpec {
   const { task } = spec;
-  if (task?.container === undefined || task.container.registryAuth !== '') return spec;
+  if (task?.container === undefined) return spec;
+  const { registryAuth: given, image } = task.container;
+  if (given !== '' && !isFallbackLogin(given)) return spec;
   const sources = { '': stored.spec, spec: stored.spec, 'previous-spec': stored.previousSpec };
   if (!Object.hasOwn(sources, registryAuthFrom)) {
     throw invalid(
@@ -324,8 +326,8 @@ function withRegistryAuth(
   if (source === undefined && !rollback) {
     throw precondition(`service ${stored.id} does not have a previous spec`);
   }
-  const registryAuth = inheritedLogin(source?.task?.container, task.container.image, confinesLogin);
-  if (registryAuth === '') return spec;
+  const registryAuth = inheritedLogin(source?.task?.container, image, confinesLogin);
+  if (registryAuth === '' || (given !== '' && !isLoginFor(registryAuth, image))) return spec;
   return { ...spec, task: { ...task, container: { ...task.container, registryAuth } } };
 }
 
