@@ -484,7 +484,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     ...setting('storage', 'volume'),
     format: '`pause`, `live` or `off`',
     description:
-      "Controls how scheduled backups treat the volume. `pause` pauses the volume's containers during the backup, `live` leaves them running, and `off` excludes the volume. A schedule with `--labeled-volumes` backs up the volumes that have the value `pause` or `live`. The value also applies to volumes that `--all-volumes` or `--stack` selects.",
+      "Controls how backups treat the volume. `pause` pauses the volume's containers during the backup, `live` leaves them running, and `off` excludes the volume from scheduled backups. A schedule with `--labeled-volumes` backs up the volumes that have the value `pause` or `live`. The value also applies to volumes that `--all-volumes` or `--stack` selects.",
   },
   [names.VOLUME_WATCHDOG_LABEL]: {
     ...setting('storage', 'volume'),

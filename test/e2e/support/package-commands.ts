@@ -181,6 +181,7 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['backup verify missing.backup', /not the name of a backup/, 'reports'],
     ['backup accept missing.backup', /not reported/, 'is rejected'],
     ['backup recover --from $PWD --plan', /a recovery needs new hosts/, 'is rejected'],
+    ['backup release web', /no service web is held/, 'is rejected'],
     ['backup resume', /next scheduled time/],
     ['backup off', /^$/],
     ['stack rm shop', /shop_app/],

@@ -140,7 +140,7 @@ test('only a held service can newly mount a volume that a recovery has not resto
   };
   t.regex(refusal(false, 'data') ?? '', /^volume data may not be restored yet/);
   t.truthy(refusal(false, 'data', serviceWith([])));
-  t.is(refusal(true, 'data'), undefined);
+  t.regex(refusal(true, 'data') ?? '', /shoal backup release db/);
   t.is(refusal(false, 'other'), undefined);
   t.is(refusal(false, 'data', serviceWith([volume('data')])), undefined);
   t.is(refusal(false, 'data', { ...serviceWith([]), hold: held.hold }), undefined);

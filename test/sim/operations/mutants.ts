@@ -308,7 +308,7 @@ const ROWS: readonly Row[] = [
   ['a failure and its undo are separate writes', `${RELEASE}/effects.ts`, "await recorder.write(writer, files.actions, [failed, createAction('release', undo)]);", "await writer.write([failed]); await recorder.write(writer, files.actions, [createAction('release', undo)]);", /the stack is broken/, RELEASE_FAULTS, 51],
   ['dependencies are ignored', `${RELEASE}/step.ts`, 'satisfied(next, needs, NONE)', 'next', /before the migration/, RELEASE_FAULTS],
   ['removals are not deferred', `${RELEASE}/deployment.ts`, 'atomic ? withDeferredRemovals(wanted) : wanted', 'wanted', /removed a service before/, RELEASE_FAULTS],
-  ['a renamed service starts before a recovery has restored its data', 'manager/safety/unrestored.ts', 'held.includes(name) && !mounted.includes(name)', 'false', /has lost writes|was not refused/, story('a service is renamed during a recovery')],
+  ['a renamed service starts before a recovery has restored its data', 'manager/safety/unrestored.ts', 'added.includes(name)', 'false', /has lost writes|was not refused/, story('a service is renamed during a recovery')],
   ['an undo runs jobs', `${RELEASE}/rollback.ts`, '|| wouldRun)', ')', /a rollback ran the migration/, RELEASE_FAULTS],
   ['a release does not wait for its last service', `${RELEASE}/step.ts`, 'isSettled(states, optional)', 'true', /succeeded during an update/, RELEASE_FAULTS],
   ['a release is not superseded', `${RELEASE}/releases.ts`, 'const previous = isRunning(newest)', 'const previous = false', /two releases/, RELEASES],

@@ -9,6 +9,7 @@ import {
 } from '../../../../shared/backups/restic-output.ts';
 import { keepingSpace, spareOf } from '../../../../shared/disk/keeping-space.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { runCheckedOnPath } from '../../../../shared/io/run-on-path.ts';
 import { lookUpPath } from '../../../../shared/io/user-paths.ts';
 import { alreadyStored, type BackupStore, TargetFullError } from '../backup-store.ts';
 import { type MeasureDisk, measureDisk } from './measure-disk.ts';
@@ -112,6 +113,7 @@ export class ResticStore implements BackupStore {
       return await this.#repository.store(name, input, signal);
     } catch (error) {
       if (!(error instanceof TargetFullError || isResticError(error, 'full'))) throw error;
+      if (backend !== 'local') throw new TargetFullError(messageOf(error), { cause: error });
       const left = await this.#discardUnused(signal).then(
         () => '',
         (failure: unknown) => ` (its partial data remains: ${messageOf(failure)})`,
@@ -120,12 +122,20 @@ export class ResticStore implements BackupStore {
     }
   }
 
-  /** Removes the pack files of a backup that has failed, which no snapshot refers to. */
+  /** Removes the pack files of a failed backup from a local repository. */
   async #discardUnused(signal: AbortSignal): Promise<void> {
     // A repository that keeps stale locks would also keep the exclusive one, which stops all later backups.
     if (!(await this.#removeStaleLocks(signal)))
       throw new Error('the repository refuses deletions');
+    // An interrupted restic leaves the pack file that it was writing, and a prune ignores that file. The prune's exclusive
+    // lock proves that no process still writes the files that were listed before it.
+    const { repository } = this.#location;
+    const run = (program: string, args: string[]) =>
+      runCheckedOnPath(repository, program, args, { signal });
+    const pattern = ['-ignore_readdir_race', '-type', 'f', '-name', '*-tmp-*', '-print0'];
+    const listed = await run('find', [`${repository}/data/`, ...pattern]);
     await this.#repository.prune(signal, 0);
+    if (listed !== '') await run('rm', ['-f', '--', ...listed.split('\0').slice(0, -1)]);
   }
 
   /** Returns how many bytes restic is allowed to add to the repository. */

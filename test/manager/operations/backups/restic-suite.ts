@@ -139,9 +139,10 @@ export function resticSuite(release: ResticRelease): void {
       };
       await (await open()).put('shoal-a', streamOf('a'), never);
       const before = await packs();
+      await writeFile(join(path, 'data', `${before[0]}-tmp-1`), 'an interrupted write');
       // The disk is full as soon as restic has written a pack file.
       const measure = async () => {
-        const freeBytes = (await packs()).length > before.length ? 0 : 2 ** 40;
+        const freeBytes = (await packs()).length > before.length + 1 ? 0 : 2 ** 40;
         return { totalBytes: 2 ** 40, freeBytes, settings: {} };
       };
       const location = resticLocation(`restic:${path}`);
