@@ -8,8 +8,7 @@ export type Greeting = Readonly<{ tlsRequired: boolean }>;
 
 /**
  * Reads the INFO line that a NATS server sends first, and rejects after `timeoutMs`. This probe closes `socket`. It exists
- * to work around the NATS client (3.4.0), which leaks a socket on every attempt if a server accepts but stays silent,
- * and has no clear error for a server that requires TLS.
+ * because the NATS client (3.4.0) has no clear error for a server that stays silent, is no NATS server or requires TLS.
  */
 export function readGreeting(socket: Socket, timeoutMs: number): Promise<Greeting> {
   const { promise, resolve, reject } = Promise.withResolvers<Greeting>();

@@ -9,21 +9,21 @@ import {
 } from '@nats-io/transport-node';
 import { NodeTransport } from '@nats-io/transport-node/lib/node_transport.js';
 
-type Options = ConnectionOptions & Readonly<{ tunnel?: () => Socket }>;
+type Options = ConnectionOptions & Readonly<{ socket?: () => Socket }>;
 
-class TunnelTransport extends NodeTransport {
-  override async dial(server: { hostname: string; port: number }): Promise<Socket> {
-    const { tunnel }: Options = this.options;
-    return tunnel?.() ?? (await super.dial(server));
+class SocketTransport extends NodeTransport {
+  override async dial(): Promise<Socket> {
+    const { socket }: Options = this.options;
+    if (socket === undefined) throw new TypeError('a NATS connection needs a socket');
+    return socket();
   }
 }
 
-/** Connects to a NATS server, over `tunnel` if it is given. */
-export function connectOver(
-  tunnel: Socket | undefined,
-  options: ConnectionOptions,
-): Promise<NatsConnection> {
-  setTransportFactory({ factory: () => new TunnelTransport() });
-  const all: Options = { ...options, ...(tunnel && { tunnel: () => tunnel }) };
+/** Connects to a NATS server over `socket`. The caller closes the socket if that fails. */
+export function connectOver(socket: Socket, options: ConnectionOptions): Promise<NatsConnection> {
+  setTransportFactory({ factory: () => new SocketTransport() });
+  // The client reports errors only once it has added its own listener.
+  socket.on('error', () => undefined);
+  const all: Options = { ...options, socket: () => socket };
   return NatsConnectionImpl.connect(all);
 }

@@ -20,8 +20,8 @@ export async function connectNats(
 ): Promise<NatsConnection> {
   const { username, password, token, ca, credentials, certificate } = auth;
   const useTls = server.tls || ca !== '' || certificate !== '';
-  const probe = (await openTunnel?.()) ?? connect(port, host);
-  const { tlsRequired } = await readGreeting(probe, timeoutMs / 2);
+  const dial = async () => (await openTunnel?.()) ?? connect({ host, port, noDelay: true });
+  const { tlsRequired } = await readGreeting(await dial(), timeoutMs / 2);
   if (tlsRequired && !useTls) {
     throw new ShoalError('failed-precondition', 'the server requires TLS: use tls:// in the URL');
   }
@@ -43,11 +43,12 @@ export async function connectNats(
     pingInterval: PING_EVERY_MS,
     maxPingOut: 1,
   };
-  const tunnel = await openTunnel?.();
+  // The client (3.4.0) does not close its own socket if it times out before the end of the handshakes.
+  const socket = await dial();
   try {
-    return await connectOver(tunnel, options);
+    return await connectOver(socket, options);
   } catch (error) {
-    tunnel?.destroy();
+    socket.destroy();
     throw error;
   }
 }
