@@ -178,6 +178,10 @@ export class ContainerdImages implements Images {
     return this.#registries.resolve(...args);
   }
 
+  newerDigest(...args: Parameters<Registries['newerDigest']>) {
+    return this.#registries.newerDigest(...args);
+  }
+
   declaredVolumes(...args: Parameters<Registries['declaredVolumes']>) {
     return this.#registries.declaredVolumes(...args);
   }

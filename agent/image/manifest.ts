@@ -101,12 +101,7 @@ export function toOci(architecture: string): string {
  * Docker's message.
  */
 export function choosePlatform(index: Index, wanted: Platform): Descriptor {
-  const fitting = index.manifests.filter(
-    ({ platform }) =>
-      platform?.os === wanted.os && toOci(platform.architecture) === wanted.architecture,
-  );
-  const exact = fitting.find(({ platform }) => platform?.variant === wanted.variant);
-  const chosen = exact ?? fitting[0];
+  const chosen = findPlatform(index, wanted);
   if (chosen === undefined) {
     throw new ShoalError(
       'not-found',
@@ -114,6 +109,15 @@ export function choosePlatform(index: Index, wanted: Platform): Descriptor {
     );
   }
   return chosen;
+}
+
+/** Like `choosePlatform`, but returns undefined if the index lacks the platform. */
+export function findPlatform(index: Index, wanted: Platform): Descriptor | undefined {
+  const fitting = index.manifests.filter(
+    ({ platform }) =>
+      platform?.os === wanted.os && toOci(platform.architecture) === wanted.architecture,
+  );
+  return fitting.find(({ platform }) => platform?.variant === wanted.variant) ?? fitting[0];
 }
 
 /** The parts of an image configuration document that Shoal uses. */

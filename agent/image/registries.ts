@@ -6,7 +6,13 @@ import type { ImageStore } from './io/image-store.ts';
 import { login, Repository } from './io/registry.ts';
 import { type RegistryOptions, withoutHostCredentials } from './io/registry-host.ts';
 import { searchRegistry } from './io/search.ts';
-import { isIndexDocument, type Platform, parseConfig, parseManifest } from './manifest.ts';
+import {
+  findPlatform,
+  isIndexDocument,
+  type Platform,
+  parseConfig,
+  parseManifest,
+} from './manifest.ts';
 import { RecentDocuments } from './recent-documents.ts';
 import { loginDomain } from './registry-names.ts';
 import type { FetchedManifest, ImageSource } from './source.ts';
@@ -29,7 +35,7 @@ export class Registries {
   readonly #names: ImageNames;
   readonly #clock: Clock;
   readonly #options: RegistryOptions;
-  readonly #architecture: string;
+  readonly #platform: Platform;
   readonly #recent = new RecentDocuments();
 
   constructor(deps: RegistriesDeps) {
@@ -37,7 +43,7 @@ export class Registries {
     this.#names = deps.names;
     this.#clock = deps.clock;
     this.#options = deps.options;
-    this.#architecture = deps.platform.architecture;
+    this.#platform = deps.platform;
   }
 
   /** Opens a repository for callers that fetch individual manifests and layers. */
@@ -95,6 +101,39 @@ export class Registries {
     return { mediaType, digest, sizeBytes: size, platforms };
   }
 
+  async newerDigest(
+    tag: string,
+    digest: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const { digest: latest } = await this.#forLookup(tag, auth).descriptor(signal);
+    if (latest === digest) return undefined;
+    if (digest === '') return latest;
+    const imageOf = (top: string) => this.#imageId(`${tag}@${top}`, auth, signal);
+    const before = await imageOf(digest).catch((error: unknown) => {
+      // A registry can delete the manifests that no tag refers to.
+      if (isShoalError(error, 'not-found')) return undefined;
+      throw error;
+    });
+    if (before === undefined) return latest;
+    // The platforms of a tag are often pushed one after the other, so the new index can lack this one.
+    return ((await imageOf(latest)) ?? before) === before ? undefined : latest;
+  }
+
+  /** Returns the digest of the configuration for this host's platform, or undefined if an index lacks that platform. */
+  async #imageId(
+    reference: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const repository = this.#forLookup(reference, auth);
+    let document = this.#keepManifest(await repository.top(signal));
+    const own = isIndexDocument(document) ? findPlatform(document, this.#platform) : undefined;
+    if (own) document = this.#keepManifest(await repository.manifest(own.digest, signal));
+    return isIndexDocument(document) ? undefined : document.config.digest;
+  }
+
   /** For an index, it reads the image for this host's platform, or else the first one for Linux. */
   async declaredVolumes(
     reference: string,
@@ -105,7 +144,9 @@ export class Registries {
     let document = this.#keepManifest(await repository.top(signal));
     if (isIndexDocument(document)) {
       const linux = document.manifests.filter(({ platform }) => platform?.os === 'linux');
-      const own = linux.find(({ platform }) => platform?.architecture === this.#architecture);
+      const own = linux.find(
+        ({ platform }) => platform?.architecture === this.#platform.architecture,
+      );
       const { digest } = own ?? linux[0] ?? {};
       if (digest) document = this.#keepManifest(await repository.manifest(digest, signal));
     }

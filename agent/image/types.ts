@@ -265,6 +265,16 @@ export interface Images {
     signal: AbortSignal,
   ): Promise<readonly string[]>;
   /**
+   * Returns the digest of a tag in its registry, or undefined if the tag has no other image for this host's platform than
+   * `digest` has. It downloads manifests only if the tag has moved.
+   */
+  newerDigest(
+    tag: string,
+    digest: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+  ): Promise<string | undefined>;
+  /**
    * Returns the manifest digest and platforms of a reference in its registry, for `GET /distribution/{name}/json`.
    * `isDigestOnly` omits the platforms, so that a HEAD request is enough.
    */

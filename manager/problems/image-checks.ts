@@ -2,7 +2,7 @@
 // it has the right mirrors, certificates and routes.
 
 import { sleepOrAbort } from '../../shared/clock.ts';
-import { splitReference, withoutDigest } from '../../shared/docker/reference.ts';
+import { digestOfName, splitReference, withoutDigest } from '../../shared/docker/reference.ts';
 import { NODE_TAG_DIGEST_PATH, type TagQuery } from '../../shared/docker/tag-digest.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { type Node, type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
@@ -23,10 +23,10 @@ import type { ReadView } from '../store/types.ts';
 export type ImageCheckDeps = Pick<LeaderDeps, 'store' | 'clock'> &
   Readonly<{ getFromNode: NodeGet }>;
 
-/** `digest` is the registry's digest for the tag of `image`, which the service had at the time of the check. */
+/** `digest` is the newest digest for the tag of `image`, which the service had at the time of the check. */
 export type ImageCheck = Readonly<{ image: string } & ({ digest: string } | { error: string })>;
 
-/** The results by service id. */
+/** The results by service id. A service whose image is current has none. */
 export type ImageChecks = ReadonlyMap<string, ImageCheck>;
 
 const HOUR_MS = 3_600_000;
@@ -42,10 +42,12 @@ export function checksImages(view: ReadView): boolean {
   return !imageChecksOff && !drill;
 }
 
-/** Returns the image of a service if it belongs to a stack, and was resolved from a tag that can move. */
+/** Returns the image of a service if it belongs to a stack, and has a digest and a tag that can move. */
 export function movableImage({ spec }: Service): string | undefined {
   const image = spec?.task?.container?.image ?? '';
-  if (!spec?.labels[STACK_LABEL] || spec.labels[STACK_IMAGE_LABEL]?.includes('@')) return undefined;
+  if (!spec?.labels[STACK_LABEL]) return undefined;
+  const inFile = splitReference(spec.labels[STACK_IMAGE_LABEL] ?? '');
+  if (inFile.digest && !inFile.tag) return undefined;
   const { tag, digest } = splitReference(image);
   // A deployment adds the digest to the name as the file has it, so `redis` stands for `redis:latest`.
   const isTagged = tag || spec.labels[STACK_IMAGE_LABEL] === withoutDigest(image);
@@ -80,7 +82,7 @@ export async function pollImages(
   }
 }
 
-/** Sends one request at a time, and one for all services with the same tag and login. */
+/** Sends one request at a time, and one for all services with the same image, login and platform. */
 async function checkAll(deps: ImageCheckDeps, signal: AbortSignal): Promise<ImageChecks> {
   const { store } = deps;
   const checks = new Map<string, ImageCheck>();
@@ -89,15 +91,18 @@ async function checkAll(deps: ImageCheckDeps, signal: AbortSignal): Promise<Imag
     if (signal.aborted || !checksImages(store)) return new Map();
     const image = movableImage(service);
     if (image === undefined || isUnpublished(store, image)) continue;
-    const node = nodeRunning(store, service);
-    if (node === undefined) continue;
     const RegistryAuth = service.spec?.task?.container?.registryAuth ?? '';
-    const query = { Tag: withoutDigest(image), RegistryAuth };
-    const key = JSON.stringify(query);
-    const response = responses.get(key) ?? (await lookUp(deps, node, query, signal));
-    responses.set(key, response);
-    if ('error' in response || response.digest !== '')
-      checks.set(service.id, { image, ...response });
+    const query = { Tag: withoutDigest(image), Digest: digestOfName(image) ?? '', RegistryAuth };
+    for (const [platform, node] of nodesRunning(store, service)) {
+      const key = JSON.stringify([query, platform]);
+      const response = responses.get(key) ?? (await lookUp(deps, node, query, signal));
+      responses.set(key, response);
+      if ('error' in response) checks.set(service.id, { image, ...response });
+      else if (response.digest !== '' && response.digest !== query.Digest) {
+        checks.set(service.id, { image, ...response });
+        break;
+      }
+    }
   }
   return checks;
 }
@@ -106,11 +111,13 @@ function isUnpublished(view: ReadView, image: string): boolean {
   return view.countByKey('node', 'image', splitReference(image).digest ?? '') > 0;
 }
 
-function nodeRunning(view: ReadView, { id }: Service): Node | undefined {
-  return [...view.tasksOfService(id)]
+/** Returns one node for each platform on which the service runs. */
+function nodesRunning(view: ReadView, { id }: Service): Map<string, Node> {
+  const nodes = [...view.tasksOfService(id)]
     .filter(({ status }) => status?.state === TaskState.RUNNING)
-    .map(({ nodeId }) => view.get('node', nodeId))
-    .find((node) => !isDown(node) && supports(node?.description?.features, 'image-checks'));
+    .flatMap(({ nodeId }) => view.get('node', nodeId) ?? [])
+    .filter((node) => !isDown(node) && supports(node.description?.features, 'image-checks'));
+  return new Map(nodes.map((node) => [JSON.stringify(node.description?.platform ?? {}), node]));
 }
 
 async function lookUp(

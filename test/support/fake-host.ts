@@ -497,6 +497,10 @@ export class FakeImages implements Images {
     return auth.password === 'right';
   }
 
+  async newerDigest(tag: string): Promise<string | undefined> {
+    throw new ShoalError('unavailable', `registry of ${tag} cannot be reached`);
+  }
+
   async declaredVolumes(reference: string): Promise<readonly string[]> {
     throw new ShoalError('unavailable', `registry of ${reference} cannot be reached`);
   }

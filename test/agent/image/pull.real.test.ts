@@ -137,6 +137,35 @@ test.serial("a pull selects the host's platform or the requested one from an ind
   t.deepEqual(single.platforms, [{ architecture: 'amd64', os: 'linux' }]);
 });
 
+test.serial(
+  "a tag has a newer image only if the image for the host's platform has changed",
+  async (t) => {
+    const architecture = process.arch === 'x64' ? 'amd64' : process.arch;
+    const push = async (versions: Record<string, string>) => {
+      const manifests = Object.entries(versions).map(async ([name, version]) => ({
+        ...registry.image(name + version, [await layer(name, version)]),
+        platform: { os: 'linux', architecture: name },
+      }));
+      return registry.index('1', await Promise.all(manifests)).digest;
+    };
+    const newerThan = (digest: string) =>
+      images.newerDigest(`${registry.host}/rebuilt:1`, digest, undefined, soon());
+    const running = await push({ [architecture]: '1', s390x: '1' });
+    t.is(await newerThan(running), undefined);
+    await push({ [architecture]: '1', s390x: '2' });
+    t.is(await newerThan(running), undefined);
+    await push({ s390x: '3' });
+    t.is(await newerThan(running), undefined);
+    const newer = await push({ [architecture]: '3', s390x: '3' });
+    t.is(await newerThan(running), newer);
+    t.is(
+      await newerThan(`sha256:${'0'.repeat(64)}`),
+      newer,
+      'the registry has deleted the old index',
+    );
+  },
+);
+
 test.serial('a pull by digest accepts only that digest', async (t) => {
   const { digest } = registry.image('1', [await layer('d', 'right')]);
   const name = `${registry.host}/pinned`;

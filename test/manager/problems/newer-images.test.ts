@@ -44,14 +44,15 @@ async function start(t: ExecutionContext, images: Record<string, string>) {
   );
 
   const registry = { tags: new Map<string, string>(), requests: [] as string[] };
-  const resolve: Images['resolve'] = async (tag, auth, _signal, options) => {
-    t.true(options?.isDigestOnly);
+  const newerDigest: Images['newerDigest'] = async (tag, running, auth) => {
     registry.requests.push(auth ? `${tag} as ${auth.username}` : tag);
     const digest = registry.tags.get(tag);
     if (digest === undefined) throw new Error('the registry is down');
-    return { digest, mediaType: '', sizeBytes: 0, platforms: [] };
+    return digest === running ? undefined : digest;
   };
-  const dispatch = engineDispatch(nodeTagDigestRoutes({ named: async () => undefined, resolve }));
+  const dispatch = engineDispatch(
+    nodeTagDigestRoutes({ named: async () => undefined, newerDigest }),
+  );
   const getFromNode: NodeGet = async (
     _node,
     target,
@@ -131,11 +132,26 @@ test('a moved tag gives one piece of advice per stack, after an hour and then on
   await expect();
 });
 
-test('built images and fixed digests cause no request', async (t) => {
+test('an image that the file names by tag and digest is checked, and the remedy changes the file', async (t) => {
+  const { store, clock, registry, expect } = await start(t, {
+    db: `db:1@${OLD} db:1@${OLD}`,
+    web: `web:1@${OLD}`,
+  });
+  registry.tags.set('db:1', NEW).set('web:1', NEW);
+  await clock.advance(HOUR_MS);
+  await expect('image-newer: a newer image exists for db:1, web:1');
+  const { details } = [...store.all('alert')].find(({ kind }) => kind === 'image-newer') ?? {};
+  t.is(
+    details?.remedy,
+    `name the new image in the Compose file, as in db:1@${NEW}, and deploy the project again with --pull always. Back up a database first`,
+  );
+});
+
+test('built images and digests without a tag cause no request', async (t) => {
   const { store, writer, clock, registry, advice } = await start(t, {
     built: `shop-web:0123456789ab@${OLD}`,
     loaded: `web:1@${BUILT}`,
-    fixed: `db:1@${OLD} db:1@${OLD}`,
+    fixed: `db@${OLD} db@${OLD}`,
   });
   const [node = Node.create()] = store.all('node');
   const description = { ...node.description, images: { unpublished: [BUILT] } };
