@@ -10,6 +10,7 @@ import { imbalanceOf, withImbalance } from './imbalance.ts';
 import { limitsAt } from './limits.ts';
 import { EMPTY_MEMORY, recall, remember, rememberEvent } from './memory.ts';
 import { overloadMemory } from './overload.ts';
+import { queueMemory, queueNotes } from './queues.ts';
 import { readMetrics } from './readings.ts';
 import type { ScaleReason } from './reasons.ts';
 import { plainRecord } from './records.ts';
@@ -72,6 +73,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
   const changes = hold === undefined && wanted.to !== replicas;
   const result = changes ? wanted.to : replicas;
   const recommended = wanted.recommended;
+  const queues = queueMemory(memory, rules, input);
   return {
     replicas: result,
     situation,
@@ -80,7 +82,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       from: replicas,
       to: wanted.to,
       reason: (hold ?? wanted).reason,
-      message: (hold ?? wanted).message,
+      message: (hold ?? wanted).message + queueNotes(queues, rules, input),
       metrics: reads.map(({ reading }) => reading),
       proposed: wanted.proposed,
       stabilized: wanted.stabilized,
@@ -103,6 +105,7 @@ export const decide: Decide = (spec, memory, input, nowMs) => {
       handSinceMs: manual?.sinceMs ?? 0,
       handReplicas: manual === undefined ? 0 : replicas,
       ...capacityMemory(reads),
+      ...queues,
       ...shortageMemory(rules.mode === 'active' ? memory : EMPTY_MEMORY, {
         // A further host would only get more idle tasks.
         tasks: imbalance === undefined ? unlimited.to - wanted.to : 0,

@@ -1,5 +1,6 @@
 import type { ScaleMemory } from '../../shared/gen/shoal/v1/autoscale.ts';
 import { hasOverloadChanged } from './overload.ts';
+import { haveQueuesChanged } from './queues.ts';
 import { hasShortageChanged } from './room.ts';
 import { shouldPersistCapacity } from './trial/state.ts';
 
@@ -36,6 +37,7 @@ export function shouldPersistMemory(
   nowMs: number,
 ): 'now' | 'soon' | undefined {
   if (shouldPersistCapacity(stored.memory, memory)) return 'now';
+  if (haveQueuesChanged(stored.memory, memory)) return 'now';
   if (hasOverloadChanged(stored.memory, memory) || hasShortageChanged(stored.memory, memory))
     return 'now';
   const ceiling = ceilingOf(memory, nowMs);

@@ -7,6 +7,7 @@ import {
 } from '../../shared/model/autoscale/autoscale.ts';
 import { isJobQueue } from '../../shared/model/autoscale/job-queues.ts';
 import { tasks, type Unit } from './format.ts';
+import { runnableJobs } from './queues.ts';
 import {
   floor,
   proposeByTasks,
@@ -86,7 +87,8 @@ function readLoad(
     );
   }
   if (given.kind === 'value' && rule.kind === 'value') {
-    return readValue(name, rule, given.value, input.replicas, toleranceOf(rules));
+    const value = runnableJobs(given, rule.target, { rules, input, nowMs });
+    return readValue(name, rule, value, input.replicas, toleranceOf(rules));
   }
   if (given.kind === 'tasks' && rule.kind === 'tasks') {
     return readTasks(name, rule, given.loads, rules, input, nowMs);

@@ -25,12 +25,26 @@ export type TaskView = Readonly<{
  */
 export type Windowed = Readonly<{ stable: number | undefined; fast: number | undefined }>;
 
+/** The facts that a broker shows besides the number of jobs. */
+export type QueueFacts = Readonly<{
+  /** Set if at most this many workers are waiting for a job. */
+  maxFreeWorkers?: number;
+  /** The number of waiting jobs that the value omits, because the queue has reached a limit or is paused. */
+  held?: number;
+  /**
+   * The part of the value that a limit of the queue can hold back, although that limit is not known to be reached. The number
+   * of `running` jobs is set if the limit can already be keeping workers idle.
+   */
+  uncertain?: Readonly<{ jobs: number; running?: number }>;
+  /** The objects that the source has not found, such as `queue mail`. Undefined if that is unknown. */
+  absent?: readonly string[];
+}>;
+
 /** The reading of one metric, in the unit of its target. */
 export type MetricInput =
   /** One load per task, in the order of `DecisionInput.tasks`. */
   | Readonly<{ kind: 'tasks'; loads: readonly Windowed[] }>
-  /** `maxFreeWorkers` is set if a broker shows that at most this many workers are waiting for a job. */
-  | Readonly<{ kind: 'value'; value: Windowed; maxFreeWorkers?: number }>
+  | (Readonly<{ kind: 'value'; value: Windowed }> & QueueFacts)
   /**
    * The proxies' measurements, or undefined if the proxies have not reported. `isOneClient` is set if many requests were
    * abandoned, and nearly all of them by one client.

@@ -23,7 +23,7 @@ import { displayName } from '../model/find.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
-import { holdsConnections } from '../model/services/scaling.ts';
+import { describeMissing, holdsConnections, scalingOf } from '../model/services/scaling.ts';
 import { describeFallback } from '../safety/working-version.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView } from '../store/types.ts';
@@ -70,6 +70,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'scaling-failed-version': scalingFailedVersion(view, service),
     'port-conflict': portConflict(view, service),
     'metric-unreadable': unreadableMetric(view.get('autoscaling', id), service),
+    'queue-missing': missingQueue(view.get('autoscaling', id), service),
     'memory-limit-reached': memoryLimitReached(facts, service),
     'tasks-killed': tasksKilled(facts, service),
     'service-overloaded': overloaded(view.get('autoscaling', id), service),
@@ -131,6 +132,15 @@ export function unreadableMetric(scaling: Autoscaling | undefined, { spec }: Ser
   const ignored = new Set(metrics?.filter(isMeasuredPerTask).map(metricName));
   const failed = record?.metrics.find(({ name, error }) => error !== '' && !ignored.has(name));
   return causeIf(failed && `${failed.name}: ${failed.error}`);
+}
+
+/** Detects a queue of which the autoscaler has never found a trace. */
+export function missingQueue(scaling: Autoscaling | undefined, service: Service): Finding {
+  const results = scalingOf(service) && scaling?.memory?.queues?.results;
+  const found = results?.find(
+    ({ missing, isInconclusive }) => missing.length > 0 && !isInconclusive,
+  );
+  return causeIf(found && describeMissing(found));
 }
 
 function newestFirst(releases: readonly Release[]): Release[] {

@@ -156,6 +156,15 @@ const TABLE = {
     delayMs: MINUTE,
     remedy: "check the metric's source and its credentials",
   },
+  'queue-missing': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'The service scales on a [queue that no producer or worker has created](autoscaling.md#missing-queues) in Redis.',
+    delayMs: MINUTE,
+    remedy:
+      "compare the source's queue names, prefix and database with those of the application. If they are correct, the first job ends this problem",
+  },
   'tasks-killed': {
     subject: 'service',
     severity: 'warning',

@@ -60,6 +60,7 @@ const ERRORS = {
     /received unexpected HTTP status: 5|toomanyrequests|manifest for \S+ not found|\b(ECONNREFUSED|ECONNRESET|ETIMEDOUT|EAI_AGAIN|ENOTFOUND|E(HOST|NET)UNREACH)\b/,
   'redis-needs-password': /^NOAUTH/,
   'redis-no-permission': /^NOPERM/,
+  'redis-command-unavailable': /^(NOPERM|WRONGTYPE|ERR unknown command)/,
   'redis-connection-lost': /^Connection is closed\.|^Stream isn't writeable/,
   'acme-account-limit': /too many new (orders|registrations)/i,
   'acme-unreachable': /cannot reach the ACME server/,
@@ -138,9 +139,12 @@ export function rejectedFlag(error: string): Readonly<{ given: string; name: str
 export const rejectedArgument = (error: string): string => /'.*?'/.exec(error)?.[0] ?? '';
 
 /** Returns the address to which a node of a Redis cluster redirects. */
-export function redisRedirect(error: string): Readonly<{ host: string; port: number }> | undefined {
-  const [, host, port] = /^MOVED \d+ (\S*):(\d+)$/.exec(error) ?? [];
-  return host === undefined ? undefined : { host, port: Number(port) };
+export function redisRedirect(
+  error: string,
+  kind: 'MOVED' | 'ASK',
+): Readonly<{ host: string; port: number }> | undefined {
+  const [, found, host, port] = /^(MOVED|ASK) \d+ (\S*):(\d+)$/.exec(error) ?? [];
+  return found !== kind || host === undefined ? undefined : { host, port: Number(port) };
 }
 
 const BAD_COMMAND =

@@ -7,6 +7,7 @@ import type {
 import { withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
 import { settingsOf } from '../../../shared/model/autoscale/settings-of.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { hashOf } from '../hash.ts';
 import type { Decision, DecisionInput } from '../types.ts';
 import { Model, type Settings } from './model.ts';
 import type { Outlook } from './outlook.ts';
@@ -109,7 +110,7 @@ export class Learner {
   }
 }
 
-/** Returns a hash (32-bit FNV-1a) of the settings that determine how much load one task stands for. */
+/** Returns a hash of the settings that determine how much load one task stands for. */
 function basisOf({ rules: { metrics } }: Settings, { cores }: Request): number {
   const isRelative = metrics.some(
     ({ kind }) => kind?.$case === 'cpu' && kind.value.utilization !== undefined,
@@ -118,9 +119,5 @@ function basisOf({ rules: { metrics } }: Settings, { cores }: Request): number {
     // New credentials do not change what is measured.
     .filter(([key]) => !key.endsWith('-secret') && !key.endsWith('.username'))
     .sort();
-  let hash = 0x811c9dc5;
-  for (const character of JSON.stringify([settings, isRelative ? cores : 0])) {
-    hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193);
-  }
-  return hash >>> 0;
+  return hashOf(JSON.stringify([settings, isRelative ? cores : 0]));
 }

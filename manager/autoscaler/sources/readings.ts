@@ -1,5 +1,6 @@
 import { METRIC_WINDOW_MS } from '../../../shared/model/autoscale/autoscale.ts';
 import type { ExternalReading } from '../sources.ts';
+import type { QueueFacts } from '../types.ts';
 
 /** A reading is stale after this long, which is five polling intervals. */
 export const STALE_AFTER_MS = 10_000;
@@ -10,8 +11,8 @@ export const STALE_AFTER_MS = 10_000;
  */
 export type ReadingKind = 'queue' | 'gauge';
 
-/** The result of one read. See `MetricInput` for `maxFreeWorkers`. */
-export type Measurement = Readonly<{ value: number; maxFreeWorkers?: number }>;
+/** The result of one read. */
+export type Measurement = Readonly<{ value: number }> & QueueFacts;
 
 /** Holds one metric's readings within the stable window. Times are monotonic. */
 export class Readings {
@@ -54,7 +55,7 @@ export class Readings {
     }
     const inWindow = this.#values.filter(({ atMs }) => nowMs - atMs < METRIC_WINDOW_MS);
     const sum = inWindow.reduce((total, { value }) => total + value, 0);
-    const { atMs: _, value: fast, ...workers } = last;
-    return { kind: 'value', value: { stable: sum / inWindow.length, fast }, ...workers };
+    const { atMs: _, value: fast, ...facts } = last;
+    return { kind: 'value', value: { stable: sum / inWindow.length, fast }, ...facts };
   }
 }

@@ -1,13 +1,19 @@
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { isOutsideError, redisRedirect } from '../../../shared/reasons/outside.ts';
 import type { RedisCall } from '../../integrations/outbound/io/redis.ts';
+import type { Measurement } from './readings.ts';
 
 /** The location of a key or master. An empty host means the host that was queried. */
 export type Redirect = Readonly<{ host: string; port: number }>;
 
 /** Parses a Redis Cluster MOVED error. Returns undefined for any other message. */
 export function movedTo(message: string): Redirect | undefined {
-  return redisRedirect(message);
+  return redisRedirect(message, 'MOVED');
+}
+
+/** Parses the ASK error with which Redis Cluster redirects one command while the key's hash slot is being migrated. */
+export function askedAt(message: string): Redirect | undefined {
+  return redisRedirect(message, 'ASK');
 }
 
 /** Asks a Sentinel for the address of a master. Throws ShoalError `failed-precondition` if the name is unknown. */
@@ -55,14 +61,22 @@ export async function elementsOf(call: RedisCall, key: string): Promise<number> 
  * Redis reports the lag only from version 7.0, and not always (for example, after XDEL). In those cases the entries
  * after the last delivered one are counted, up to `MAX_COUNT`.
  */
-export async function backlogOf(call: RedisCall, stream: string, group: string): Promise<number> {
+export async function backlogOf(
+  call: RedisCall,
+  stream: string,
+  group: string,
+): Promise<Measurement> {
   const type = await typeOf(call, stream);
-  if (type === 'none') return 0;
+  if (type === 'none') return { value: 0, absent: [`stream ${stream}`, ...absentGroup(group)] };
   if (type !== 'stream') throw refused(`key ${stream} is a ${type}, not a stream`);
-  if (group === '') return count(await call('XLEN', stream), 'XLEN');
-  const found = groupOf(await call('XINFO', 'GROUPS', stream), group);
-  if (found === undefined) return count(await call('XLEN', stream), 'XLEN');
-  return found.pending + (await undeliveredOf(call, stream, found));
+  const found = group === '' ? undefined : groupOf(await call('XINFO', 'GROUPS', stream), group);
+  if (found === undefined)
+    return { value: count(await call('XLEN', stream), 'XLEN'), absent: absentGroup(group) };
+  return { value: found.pending + (await undeliveredOf(call, stream, found)), absent: [] };
+}
+
+function absentGroup(group: string): string[] {
+  return group === '' ? [] : [`consumer group ${group}`];
 }
 
 /** Verifies the lag, because Redis 7.0 keeps counting entries that were trimmed before their delivery. */
@@ -128,6 +142,33 @@ function fieldsOf(flat: unknown, command: string): Map<unknown, unknown> {
   const fields = new Map<unknown, unknown>();
   for (let at = 0; at + 1 < flat.length; at += 2) fields.set(flat[at], flat[at + 1]);
   return fields;
+}
+
+/**
+ * Resolves to undefined if the user is not allowed to run a command, the server lacks it, or its key belongs to another
+ * application. It is for the commands that only refine a count.
+ */
+export async function ifAvailable<T>(reply: Promise<T>): Promise<T | undefined> {
+  try {
+    return await reply;
+  } catch (error) {
+    if (isOutsideError('redis-command-unavailable', messageOf(error))) return undefined;
+    throw error;
+  }
+}
+
+export function strings(reply: unknown, command: string): string[] {
+  if (!Array.isArray(reply)) throw unexpected(command);
+  return reply.map(String);
+}
+
+/** Parses JSON. Returns undefined for malformed text, which must not hide the other jobs. */
+export function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }
 
 export function count(value: unknown, command: string): number {

@@ -1,4 +1,8 @@
-import type { AutoscaleMetric, AutoscaleSpec } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type {
+  AutoscaleMetric,
+  AutoscaleSpec,
+  QueueSearchResult,
+} from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Sampling } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { needsRoute, withAutoscaleDefaults } from '../../../shared/model/autoscale/autoscale.ts';
@@ -88,4 +92,12 @@ export function signalOf({ kind }: AutoscaleMetric): Signal | undefined {
     default:
       return undefined;
   }
+}
+
+/** Describes the queues of a metric that the autoscaler has never found. */
+export function describeMissing({ metric, missing, isInconclusive }: QueueSearchResult): string {
+  const names = missing.map((name) => `the ${name}`).join(' and ');
+  return isInconclusive
+    ? `${metric} has never found ${names}, so a name or the database is wrong, or no job has waited there yet`
+    : `${metric}: ${names} ${missing.length === 1 ? 'does' : 'do'} not exist`;
 }

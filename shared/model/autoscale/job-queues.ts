@@ -19,6 +19,8 @@ export type JobStore = Readonly<{
   scorePerMs?: number;
   /** The job's queue, if the keys are shared by all queues. */
   queueAt?: FieldPath;
+  /** The job's Kombu exchange. Unless it is empty, the value at `queueAt` is a routing key, which the exchange maps to queues. */
+  exchangeAt?: FieldPath;
   /** The time at which the job is due, in ISO 8601 format. A job without it is due. */
   dueAt?: FieldPath;
 }>;
@@ -28,8 +30,16 @@ export type Library = Readonly<{
   defaultPrefix: string;
   /** Follows a prefix that is not empty. */
   separator: string;
-  /** A hash field that exists while a queue is paused. */
-  pausedAt?: Readonly<{ key: string; field: string }>;
+  /** A hash field that exists while a queue is paused. Without a field, the key is a set of the paused queues. */
+  pausedAt?: Readonly<{ key: string; field?: string }>;
+  /** Shows that a queue exists while it has no jobs. */
+  registry:
+    | Readonly<{ type: 'keys'; suffixes: readonly string[] }>
+    | Readonly<{ type: 'bindings' }>
+    /** A set of the queues that have had a job, and a set of the processes, each of which lists its queues. */
+    | Readonly<{ type: 'set'; key: string; processes: string }>;
+  /** Set if a queue can have BullMQ's limits on its rate and its concurrency. */
+  hasLimits?: true;
   /** Set if a worker can reserve more jobs than it runs. */
   hasPrefetch?: true;
   /** In the reverse order of a job's life, so that a job that advances during a reading is not counted twice. */
@@ -50,6 +60,9 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
     defaultPrefix: 'bull',
     separator: ':',
     pausedAt: { key: '{queue}:meta', field: 'paused' },
+    // A producer creates `meta`, and a worker renews `stalled-check`.
+    registry: { type: 'keys', suffixes: [':meta', ':id', ':stalled-check'] },
+    hasLimits: true,
     stores: [
       { type: 'list', keys: ['{queue}:active'], isRunning: true },
       { type: 'list', keys: ['{queue}:wait'] },
@@ -65,8 +78,15 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
     defaultPrefix: '',
     separator: '',
     hasPrefetch: true,
+    registry: { type: 'bindings' },
     stores: [
-      { type: 'hash', keys: ['unacked'], queueAt: [2], dueAt: [0, 'headers', 'eta'] },
+      {
+        type: 'hash',
+        keys: ['unacked'],
+        queueAt: [2],
+        exchangeAt: [1],
+        dueAt: [0, 'headers', 'eta'],
+      },
       { type: 'list', keys: ['{queue}', ...CELERY_PRIORITY_KEYS], dueAt: ['headers', 'eta'] },
     ],
     typicalKey: /^(celery|unacked)$/,
@@ -76,6 +96,8 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
     title: 'Sidekiq',
     defaultPrefix: '',
     separator: ':',
+    pausedAt: { key: 'paused' }, // only Sidekiq Pro pauses queues
+    registry: { type: 'set', key: 'queues', processes: 'processes' },
     stores: [
       {
         type: 'hash',

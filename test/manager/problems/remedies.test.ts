@@ -258,6 +258,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'move-stalled': HOST,
   'backup-overdue': HOST,
   'metric-unreadable': SERVER,
+  'queue-missing': SERVER,
   'git-unreachable': SERVER,
   'git-waiting': GIT,
   'git-failed': GIT,

@@ -14,7 +14,7 @@ import type { TaskPortClient } from '../../../integrations/outbound/io/task-port
 import type { ReadView } from '../../../store/types.ts';
 import type { ExternalMetric, ExternalReader } from '../../sources.ts';
 import { Connections } from '../connections.ts';
-import { jobsOf } from '../job-queue.ts';
+import { JobCounter } from '../job-queue.ts';
 import { type Source, SourcePoller } from '../poller.ts';
 import { httpSource, prometheusSource } from './http.ts';
 import { type NatsConnection, natsSource } from './nats.ts';
@@ -70,13 +70,13 @@ function sourceOf(
     case 'bullmq':
     case 'celery':
     case 'sidekiq': {
-      const { $case, value } = kind;
-      return redisSourceOf(value, dialer, connections.redis, (call) =>
-        jobsOf(call, LIBRARIES[$case], value, clock.now()),
+      const counter = new JobCounter(LIBRARIES[kind.$case], kind.value);
+      return redisSourceOf(kind.value, dialer, connections.redis, (call) =>
+        counter.measure(call, clock),
       );
     }
     case 'nats':
-      return natsSource(kind.value, dialer, connections.nats);
+      return natsSource(kind.value, dialer, connections.nats, clock);
     case 'prometheus':
       return prometheusSource(kind.value, dialer, connections.http);
     case 'http':

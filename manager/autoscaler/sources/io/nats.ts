@@ -1,5 +1,6 @@
-import type { JetStreamManager } from '@nats-io/jetstream';
+import type { ConsumerInfo, JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection as Client } from '@nats-io/transport-node';
+import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { NatsMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { parseNatsUrls, type Server } from '../../../../shared/net/address.ts';
@@ -10,6 +11,7 @@ import type { Destination } from '../../../integrations/outbound/io/task-port.ts
 import type { Connection, Connections } from '../connections.ts';
 import { READ_TIMEOUT_MS } from '../intervals.ts';
 import type { Source } from '../poller.ts';
+import { ConcurrencyLimit } from '../queue-limits.ts';
 import type { Measurement } from '../readings.ts';
 import { poolKey } from './pool-key.ts';
 
@@ -18,9 +20,11 @@ export function natsSource(
   metric: NatsMetric,
   dialer: Dialer,
   connections: Connections<NatsConnection>,
+  clock: Pick<Clock, 'monotonicMs'>,
   timeoutMs = READ_TIMEOUT_MS,
 ): Source {
   const lease = connections.lease();
+  const limit = new ConcurrencyLimit();
   let attempt = 0;
   return {
     kind: 'queue',
@@ -38,12 +42,32 @@ export function natsSource(
         const dial = await dialer.resolve(server);
         const id = poolKey(dial, server.tls, ...Object.values(known));
         const connection = await lease.use(id, () => openNats(server, dial, known, timeoutMs));
-        return await connection.backlog(metric.stream, metric.consumer);
+        const info = await connection.consumerInfo(metric.stream, metric.consumer);
+        return consumerBacklog(info, limit, clock.monotonicMs());
       } catch (error) {
         attempt += 1;
         throw dialer.errorFor(error, server, credentials);
       }
     },
+  };
+}
+
+/** Returns the number of messages that are delivered but not acknowledged, or that the server would deliver to more workers. */
+export function consumerBacklog(
+  info: ConsumerInfo,
+  limit: ConcurrencyLimit,
+  nowMs: number,
+): Measurement {
+  const { num_pending: pending, num_ack_pending: running, config } = info;
+  const backlog = { waiting: info.paused ? 0 : pending, running };
+  const { certain, possible } = limit.demand(backlog, config.max_ack_pending ?? 0, nowMs);
+  const held = pending + running - possible;
+  return {
+    value: possible,
+    // A free worker of a pull consumer has an open pull request. The workers of a push consumer send none.
+    ...(!config.deliver_subject && { maxFreeWorkers: info.num_waiting }),
+    ...(held > 0 && { held }),
+    ...(possible > certain && { uncertain: { jobs: possible - certain } }),
   };
 }
 
@@ -64,13 +88,9 @@ export class NatsConnection implements Connection {
     this.#client.close().catch(() => undefined);
   }
 
-  /** Returns the number of messages that are undelivered, or delivered but not acknowledged. */
-  async backlog(stream: string, consumer: string): Promise<Measurement> {
+  async consumerInfo(stream: string, consumer: string): Promise<ConsumerInfo> {
     try {
-      const info = await this.#manager.consumers.info(stream, consumer);
-      const value = info.num_pending + info.num_ack_pending;
-      // A free worker of a pull consumer has an open pull request. The workers of a push consumer send none.
-      return info.config.deliver_subject ? { value } : { value, maxFreeWorkers: info.num_waiting };
+      return await this.#manager.consumers.info(stream, consumer);
     } catch (error) {
       const message = `stream ${stream}, consumer ${consumer}: ${messageOf(error)}`;
       throw new ShoalError('failed-precondition', message);

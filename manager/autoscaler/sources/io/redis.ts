@@ -1,4 +1,4 @@
-import { messageOf } from '../../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type {
   RedisListMetric,
   RedisStreamMetric,
@@ -20,11 +20,14 @@ import {
   type RedisConnection,
 } from '../../../integrations/outbound/io/redis.ts';
 import type { Destination } from '../../../integrations/outbound/io/task-port.ts';
-import type { Connections } from '../connections.ts';
+import type { Connections, Lease } from '../connections.ts';
 import type { Source } from '../poller.ts';
 import type { Measurement } from '../readings.ts';
-import { backlogOf, elementsOf, masterOf, movedTo, type Redirect } from '../redis.ts';
+import { askedAt, backlogOf, elementsOf, masterOf, movedTo, type Redirect } from '../redis.ts';
 import { poolKey } from './pool-key.ts';
+
+/** Maximum number of further cluster nodes that one read connects to while a hash slot is being migrated. */
+const MAX_IMPORTERS = 16;
 
 /** The settings that determine the connection. */
 type RedisMetric = Pick<RedisListMetric, 'address' | 'database' | 'tls' | 'auth' | 'sentinel'>;
@@ -50,17 +53,70 @@ export function redisSourceOf(
   /** The server that a Sentinel or cluster node redirected to. It is used until a read fails. */
   let found: Server | undefined;
 
+  /** The operator of a stack service controls its responses, and must not be able to direct a manager to another address. */
+  const followsRedirects = (declared: Server) =>
+    metric.sentinel !== '' || !isStackServiceName(declared.host);
+
   async function readAt(
     server: Server,
     declared: Server,
     known: Credentials,
     signal: AbortSignal,
   ): Promise<number | Measurement> {
-    const dial = await dialer.resolve(server, declared);
-    const options = { database: metric.database, tls: usesTls(metric, server, known) };
-    const id = poolKey(dial, ...Object.values(options), ...Object.values(known));
-    const connection = await lease.use(id, () => openRedis(options, dial, known));
-    return await connection.whileOpen(signal, measure);
+    const connect = async (to: Server, through: Lease<RedisConnection>) => {
+      const dial = await dialer.resolve(to, declared);
+      const options = { database: metric.database, tls: usesTls(metric, to, known) };
+      const id = poolKey(dial, ...Object.values(options), ...Object.values(known));
+      return await through.use(id, () => openRedis(options, dial, known));
+    };
+    const opened = new Map<string, Promise<RedisConnection>>();
+    /** The leases for the nodes that import a hash slot. They are held for one read. */
+    const importers: Lease<RedisConnection>[] = [];
+    let isOver = false;
+    const importer = (to: Server) => {
+      const address = `${to.host}:${to.port}`;
+      const open = opened.get(address);
+      if (open !== undefined) return open;
+      if (isOver || opened.size >= MAX_IMPORTERS)
+        throw new ShoalError('unavailable', 'too many redirects');
+      const through = connections.lease();
+      importers.push(through);
+      const connection = connect(to, through);
+      opened.set(address, connection);
+      return connection;
+    };
+    const withAsking =
+      (call: RedisCall): RedisCall =>
+      async (...command) => {
+        try {
+          return await call(...command);
+        } catch (error) {
+          const asked = askedAt(messageOf(error));
+          if (asked === undefined) throw error;
+          const candidates = followsRedirects(declared)
+            ? [{ ...server, host: asked.host || server.host, port: asked.port }]
+            : parseRedisAddresses(metric.address).filter(
+                ({ host, port }) => host !== declared.host || port !== declared.port,
+              );
+          // Of the listed nodes, only the one that imports the slot accepts the command.
+          const replies = candidates.map(async (to) =>
+            (await importer(to)).whileOpen(signal, (other) =>
+              Promise.all([other('ASKING'), other(...command)]),
+            ),
+          );
+          const [, reply] = await Promise.any(replies).catch(({ errors }: AggregateError) => {
+            throw errors.find((each) => movedTo(messageOf(each)) === undefined) ?? error;
+          });
+          return reply;
+        }
+      };
+    try {
+      const connection = await connect(server, lease);
+      return await connection.whileOpen(signal, (call) => measure(withAsking(call)));
+    } finally {
+      isOver = true;
+      for (const each of importers) each.close();
+    }
   }
 
   return {
@@ -89,10 +145,7 @@ export function redisSourceOf(
           return await readAt(server, declared, known, signal);
         } catch (error) {
           const elsewhere = movedTo(messageOf(error));
-          // Do not follow a redirect from a stack service. Its operator controls the responses, and must not be able to
-          // direct a manager to another address.
-          if (elsewhere === undefined || (!isSentinel && isStackServiceName(declared.host)))
-            throw error;
+          if (elsewhere === undefined || !followsRedirects(declared)) throw error;
           const { port } = elsewhere;
           found = { ...server, host: elsewhere.host || server.host, port };
           server = found;
@@ -146,8 +199,12 @@ async function querySentinel(
 async function readLength(
   metric: RedisListMetric | RedisStreamMetric,
   call: RedisCall,
-): Promise<number> {
+): Promise<Measurement> {
   if ('stream' in metric) return await backlogOf(call, metric.stream, metric.group);
-  const lengths = await Promise.all(listKeys(metric).map((key) => elementsOf(call, key)));
-  return lengths.reduce((sum, length) => sum + length, 0);
+  const keys = listKeys(metric);
+  const lengths = await Promise.all(keys.map((key) => elementsOf(call, key)));
+  return {
+    value: lengths.reduce((sum, length) => sum + length, 0),
+    absent: keys.filter((_, index) => lengths[index] === 0).map((key) => `key ${key}`),
+  };
 }

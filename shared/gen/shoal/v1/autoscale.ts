@@ -384,7 +384,26 @@ export interface ScaleMemory {
     | undefined;
   /** True while the count may be the result of one client's abandoned requests. Node autoscaling then ignores the service. */
   isOneClient?: boolean | undefined;
-  shortage?: Shortage | undefined;
+  shortage?:
+    | Shortage
+    | undefined;
+  /** Set only for a service that scales on a queue in Redis. */
+  queues?: QueueSearchResults | undefined;
+}
+
+export interface QueueSearchResults {
+  results: QueueSearchResult[];
+}
+
+/** The queues of one metric that have not been found since the metric was configured. */
+export interface QueueSearchResult {
+  metric: string;
+  /** Hash of the settings that select the queues. */
+  basis: number;
+  /** Descriptions such as "queue mail". */
+  missing: string[];
+  /** True if an empty queue leaves no trace, so that a missing queue can be correct. */
+  isInconclusive: boolean;
 }
 
 /** Tasks that the load needs, and that the autoscaler has not added because no node has room for them. */
@@ -3737,6 +3756,7 @@ function createBaseScaleMemory(): ScaleMemory {
     overload: undefined,
     isOneClient: undefined,
     shortage: undefined,
+    queues: undefined,
   };
 }
 
@@ -3774,6 +3794,9 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     }
     if (message.shortage !== undefined) {
       Shortage.encode(message.shortage, writer.uint32(186).fork()).join();
+    }
+    if (message.queues !== undefined) {
+      QueueSearchResults.encode(message.queues, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -3879,6 +3902,14 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
             message.shortage = Shortage.decode(reader, reader.uint32());
             continue;
           }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.queues = QueueSearchResults.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3913,6 +3944,155 @@ export const ScaleMemory: MessageFns<ScaleMemory> = {
     message.shortage = (object.shortage !== undefined && object.shortage !== null)
       ? Shortage.fromPartial(object.shortage)
       : undefined;
+    message.queues = (object.queues !== undefined && object.queues !== null)
+      ? QueueSearchResults.fromPartial(object.queues)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseQueueSearchResults(): QueueSearchResults {
+  return { results: [] };
+}
+
+export const QueueSearchResults: MessageFns<QueueSearchResults> = {
+  encode(message: QueueSearchResults, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.results) {
+      QueueSearchResult.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QueueSearchResults {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQueueSearchResults();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.results.push(QueueSearchResult.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<QueueSearchResults>): QueueSearchResults {
+    return QueueSearchResults.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<QueueSearchResults>): QueueSearchResults {
+    const message = createBaseQueueSearchResults();
+    message.results = object.results?.map((e) => QueueSearchResult.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseQueueSearchResult(): QueueSearchResult {
+  return { metric: "", basis: 0, missing: [], isInconclusive: false };
+}
+
+export const QueueSearchResult: MessageFns<QueueSearchResult> = {
+  encode(message: QueueSearchResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.metric !== "") {
+      writer.uint32(10).string(message.metric);
+    }
+    if (message.basis !== 0) {
+      writer.uint32(16).uint32(message.basis);
+    }
+    for (const v of message.missing) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.isInconclusive !== false) {
+      writer.uint32(32).bool(message.isInconclusive);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): QueueSearchResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseQueueSearchResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.metric = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.basis = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.missing.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isInconclusive = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<QueueSearchResult>): QueueSearchResult {
+    return QueueSearchResult.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<QueueSearchResult>): QueueSearchResult {
+    const message = createBaseQueueSearchResult();
+    message.metric = object.metric ?? "";
+    message.basis = object.basis ?? 0;
+    message.missing = object.missing?.map((e) => e) || [];
+    message.isInconclusive = object.isInconclusive ?? false;
     return message;
   },
 };

@@ -1,4 +1,5 @@
 // Tests the NATS source against Debian's nats-server.
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -8,9 +9,15 @@ import { AckPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { type NatsConnection as Client, connect, nkeys } from '@nats-io/transport-node';
 import test, { type ExecutionContext } from 'ava';
 import { Connections } from '../../../../manager/autoscaler/sources/connections.ts';
-import { type NatsConnection, natsSource } from '../../../../manager/autoscaler/sources/io/nats.ts';
+import {
+  consumerBacklog,
+  type NatsConnection,
+  natsSource,
+} from '../../../../manager/autoscaler/sources/io/nats.ts';
 import type { Source } from '../../../../manager/autoscaler/sources/poller.ts';
+import { ConcurrencyLimit } from '../../../../manager/autoscaler/sources/queue-limits.ts';
 import { NatsMetric } from '../../../../shared/gen/shoal/v1/autoscale.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
 import { freePort } from '../../../support/ports.ts';
 import { soon, TestServer, testCertificate } from './support/servers.ts';
 import { FakeStore, failure, read } from './support/sources.ts';
@@ -69,7 +76,13 @@ class Bench {
   source(fields: Fields = {}, withinMs = PATIENCE_MS) {
     const named = { url: this.url, stream: 'JOBS', consumer: 'workers', ...fields };
     const access = this.store.dialer();
-    return natsSource(NatsMetric.fromPartial(named), access, this.connections, withinMs);
+    return natsSource(
+      NatsMetric.fromPartial(named),
+      access,
+      this.connections,
+      systemClock,
+      withinMs,
+    );
   }
 
   /** Runs `work` with a separate client that belongs to the test. */
@@ -123,6 +136,44 @@ test('only workers with an open pull request can be free', async (t) => {
     await manager.consumers.add('JOBS', { ...config, ack_policy: AckPolicy.Explicit });
     t.deepEqual(await measure(pushed), { value: 2 });
   });
+});
+
+test('messages beyond max_ack_pending do not count once that limit is reached', async (t) => {
+  const bench = await Bench.start();
+  t.teardown(() => bench.stop());
+  await bench.fill(7);
+  const source = bench.source();
+  t.teardown(() => source.close());
+  const measure = () => source.read(new AbortController().signal);
+  await bench.with(async (client) => {
+    const manager = await jetstreamManager(client, { checkAPI: false });
+    await manager.consumers.update('JOBS', 'workers', { max_ack_pending: 2 });
+    const consumer = await jetstream(client).consumers.get('JOBS', 'workers');
+    await consumer.next();
+    t.like(await measure(), { value: 7, uncertain: { jobs: 5 } });
+    await consumer.next();
+    t.like(await measure(), { value: 2, held: 5, uncertain: undefined });
+    // Debian's server is too old to pause a consumer.
+    const paused = { ...(await consumer.info()), num_ack_pending: 0, paused: true };
+    t.like(consumerBacklog(paused, new ConcurrencyLimit(), 0), { value: 0, held: 5 });
+  });
+});
+
+test('no socket stays open if a server hangs in the TLS handshake', async (t) => {
+  const sockets = new Set<Socket>();
+  let handshakes = 0;
+  const server = createServer((socket) => {
+    sockets.add(socket);
+    socket.on('error', () => undefined).on('close', () => sockets.delete(socket));
+    socket.once('data', () => handshakes++).write('INFO {"tls_required":true}\r\n');
+  });
+  const port = await freePort();
+  await once(server.listen(port, '127.0.0.1'), 'listening');
+  t.teardown(() => void server.close());
+  const metric = NatsMetric.fromPartial({ url: `tls://127.0.0.1:${port}` });
+  const source = natsSource(metric, new FakeStore().dialer(), new Connections(), systemClock);
+  await soon(async () => (await failure(source)) !== '' && handshakes > 0);
+  await t.notThrowsAsync(soon(() => sockets.size === 0, PATIENCE_MS));
 });
 
 test('the backlog of a consumer is its undelivered plus its unacknowledged messages', async (t) => {
@@ -184,6 +235,7 @@ test('a server without JetStream is an error', async (t) => {
     NatsMetric.fromPartial(metric),
     store.dialer(),
     new Connections(),
+    systemClock,
     PATIENCE_MS,
   );
   t.regex(await failure(source), /jetstream/i);
@@ -247,7 +299,12 @@ for (const [title, greet, message] of [
     t.teardown(() => server.close());
     const metric = { url: `nats://127.0.0.1:${port}`, stream: 'S', consumer: 'C' };
     const access = new FakeStore().dialer();
-    const source = natsSource(NatsMetric.fromPartial(metric), access, new Connections());
+    const source = natsSource(
+      NatsMetric.fromPartial(metric),
+      access,
+      new Connections(),
+      systemClock,
+    );
     t.regex(await failure(source), message);
     t.regex(await failure(source), message);
     await soon(() => sockets.size === 0);
@@ -377,6 +434,7 @@ test('the client certificate is presented when the server requests one', async (
         }),
         store.dialer(),
         new Connections(),
+        systemClock,
         PATIENCE_MS,
       ),
     );

@@ -187,7 +187,7 @@ test('removing a metric keeps the shared connection open for other metrics', asy
   end.abort(new ShoalError('cancelled', 'the metric source is no longer polled'));
   ends.close();
   bench.server.resume();
-  t.is(await asked, 0, 'its answer came after all');
+  t.like(await asked, { value: 0 }, 'its answer came after all');
   t.is(await other, 0);
 });
 
@@ -375,6 +375,17 @@ test('in a Redis cluster the node that owns the key is queried, whichever node i
   t.regex(await failure(source), /the connection was lost|ECONNREFUSED/);
   await two.start();
   await soon(async () => (await failure(source)) === 'it answered 3');
+
+  await soon(async () => String(await first.cluster('INFO')).includes('cluster_state:ok'));
+  await first.call('CLUSTER', 'SETSLOT', 12_182, 'IMPORTING', await second.cluster('MYID'));
+  await second.call('CLUSTER', 'SETSLOT', 12_182, 'MIGRATING', await first.cluster('MYID'));
+  await second.call('MIGRATE', '127.0.0.1', one.port, 'foo', 0, 60_000);
+  const before = connections.size;
+  t.is(await read(source), 3, 'the key is read from the node that imports its slot');
+  t.is(connections.size, before);
+  store.publish('shop_other', 6379, two.port);
+  t.is(await read(at('shop_other,shop_redis')), 3);
+  t.regex(await failure(at('shop_other')), /ASK/, "a stack's service cannot redirect a manager");
 });
 
 test('the master is discovered through Sentinel, and rediscovered when it is lost', async (t) => {

@@ -47,11 +47,11 @@ for (const type of ['string', 'stream', 'ReJSON-RL']) {
 }
 
 test('the backlog of a stream without a group is its length', async (t) => {
-  t.is(await backlogOf(server({ TYPE: 'stream', XLEN: 9 }).call, 's', ''), 9);
+  t.is((await backlogOf(server({ TYPE: 'stream', XLEN: 9 }).call, 's', '')).value, 9);
 });
 
 test('a missing stream has no backlog, and a key of another type is an error', async (t) => {
-  t.is(await backlogOf(server({ TYPE: 'none' }).call, 's', 'g'), 0);
+  t.is((await backlogOf(server({ TYPE: 'none' }).call, 's', 'g')).value, 0);
   await t.throwsAsync(() => backlogOf(server({ TYPE: 'list' }).call, 's', 'g'), {
     message: /key s is a list, not a stream/,
   });
@@ -71,11 +71,11 @@ test('the backlog of a group is its lag plus its unacknowledged entries', async 
     ],
     XRANGE: [6, 7, 8, 9],
   });
-  t.is(await backlogOf(call, 's', 'g'), 7);
+  t.is((await backlogOf(call, 's', 'g')).value, 7);
 });
 
 test('the whole stream is the backlog while the group does not exist', async (t) => {
-  t.is(await backlogOf(server({ TYPE: 'stream', XINFO: [], XLEN: 8 }).call, 's', 'g'), 8);
+  t.is((await backlogOf(server({ TYPE: 'stream', XINFO: [], XLEN: 8 }).call, 's', 'g')).value, 8);
 });
 
 for (const [title, fields] of [
@@ -88,7 +88,7 @@ for (const [title, fields] of [
       XINFO: [group('g', fields)],
       XRANGE: [1, 2, 3],
     });
-    t.is(await backlogOf(call, 's', 'g'), 5);
+    t.is((await backlogOf(call, 's', 'g')).value, 5);
     t.is(asked.at(-1), `XRANGE s 5-2 + COUNT ${MAX_COUNT}`);
   });
 }
@@ -99,7 +99,7 @@ test('the entry after the last sequence of a millisecond is the first of the nex
     XINFO: [group('g', { pending: 0, 'last-delivered-id': '5-18446744073709551615' })],
     XRANGE: [],
   });
-  t.is(await backlogOf(call, 's', 'g'), 0);
+  t.is((await backlogOf(call, 's', 'g')).value, 0);
   t.regex(asked.at(-1) ?? '', /^XRANGE s 6-0 /);
 });
 
@@ -132,4 +132,12 @@ test('an unknown master name or a server that is not a Sentinel is an error', as
   await t.throwsAsync(masterOf(server({ SENTINEL: 'OK' }).call, 'db'), {
     message: /unexpected response/,
   });
+});
+
+test('a stream or a consumer group that does not exist is reported', async (t) => {
+  const absent = async (replies: Parameters<typeof server>[0], group: string) =>
+    (await backlogOf(server(replies).call, 's', group)).absent;
+  t.deepEqual(await absent({ TYPE: 'none' }, 'g'), ['stream s', 'consumer group g']);
+  t.deepEqual(await absent({ TYPE: 'stream', XINFO: [], XLEN: 0 }, 'g'), ['consumer group g']);
+  t.deepEqual(await absent({ TYPE: 'stream', XLEN: 0 }, ''), []);
 });

@@ -141,6 +141,7 @@ async function setUp(t: ExecutionContext, ports: readonly number[], isOld = fals
           NatsMetric.fromPartial({ url, stream: 'S', consumer: 'C', auth }),
           dialer,
           new Connections(),
+          clock,
           20_000,
         ),
       ),

@@ -1,6 +1,7 @@
 import type { ExecutionContext } from 'ava';
 import { Redis } from 'ioredis';
-import { jobsOf } from '../../../../../manager/autoscaler/sources/job-queue.ts';
+import { JobCounter } from '../../../../../manager/autoscaler/sources/job-queue.ts';
+import type { RedisCall } from '../../../../../manager/integrations/outbound/io/redis.ts';
 import { LIBRARIES, type LibraryName } from '../../../../../shared/model/autoscale/job-queues.ts';
 import { TestServer } from './servers.ts';
 
@@ -12,13 +13,14 @@ export async function broker(t: ExecutionContext, library: LibraryName) {
     client.disconnect();
     await server.remove();
   });
-  const measure = (queues: string, { prefix = '', nowMs = Date.now() } = {}) =>
-    jobsOf(
-      (command, ...args) => client.call(command, ...args),
-      LIBRARIES[library],
-      { queues, prefix },
-      nowMs,
-    );
+  const call: RedisCall = (command, ...args) => client.call(command, ...args);
+  /** Returns a function that reads one metric repeatedly, as the leader does. Its argument moves the clock. */
+  const follow = (queues: string, { prefix = '', nowMs = Date.now() } = {}, through = call) => {
+    const counter = new JobCounter(LIBRARIES[library], { queues, prefix });
+    return (afterMs = 0) =>
+      counter.measure(through, { now: () => nowMs + afterMs, monotonicMs: () => afterMs });
+  };
+  const measure = (...args: Parameters<typeof follow>) => follow(...args)();
   const jobs = async (...args: Parameters<typeof measure>) => (await measure(...args)).value;
-  return { client, jobs, measure, port: server.port };
+  return { client, follow, jobs, measure, port: server.port };
 }
