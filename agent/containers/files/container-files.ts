@@ -2,10 +2,7 @@ import type { HiddenFilesJson } from '../../../shared/docker/api/image-files.ts'
 import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
-import {
-  GENERATED_DIRECTORIES,
-  SCRATCH_DIRECTORIES,
-} from '../../../shared/model/volume/classify.ts';
+import { SCRATCH_DIRECTORIES } from '../../../shared/model/volume/classify.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
 import { resolveDirectoryIn, runningUserFiles } from '../runtime/spec/io/user-files.ts';
@@ -14,11 +11,12 @@ import type { ContainerConfig, Runtime } from '../runtime/types.ts';
 import { emptyVolumesOf } from '../volume/io/empty-volumes.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
+import { isScratchFile, SKIPPED_DIRECTORIES } from './generated-files.ts';
 import { parseImageSearch } from './image-search.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
 import { syncContainerFiles } from './io/sync-files.ts';
 import { type PathStat, parsePathStat } from './path-stat.ts';
-import { isScratchFile, MAX_SEARCHED_ENTRIES, summarizeWritten } from './written-files.ts';
+import { MAX_SEARCHED_ENTRIES, summarizeWritten } from './written-files.ts';
 
 const SEARCH_TIMEOUT_MS = 5_000;
 const MAX_COMPARED_MOUNTS = 8;
@@ -123,8 +121,7 @@ export class ContainerFiles {
     const Volumes = container.config.mounts.flatMap((mount) =>
       mount.type === 'volume' && !mount.readOnly ? mount.target : [],
     );
-    const skipped = [...SCRATCH_DIRECTORIES, ...GENERATED_DIRECTORIES];
-    const limits = [String(MAX_SEARCHED_ENTRIES), skipped.join(':')];
+    const limits = [String(MAX_SEARCHED_ENTRIES), SKIPPED_DIRECTORIES.join(':')];
     const args = ['written', ...limits, ...(await this.#layers.directories(id))];
     const output = await this.#search(args, signal);
     const EmptyVolumes = await emptyVolumesOf(container, signal);

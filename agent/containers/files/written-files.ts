@@ -1,10 +1,6 @@
 // Decides which files in a container's writable layer are data, and groups them by directory.
 import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
-
-const SCRATCH_FILE =
-  /(\.log(\.[\d.-]+)?(\.gz)?|\.(pid|lock|tmp|pyc|cache)|\/\.[a-z_]*history|\/celerybeat-schedule[^/]*|\/storage\/framework\/.*)$/;
-
-export const isScratchFile = (path: string): boolean => SCRATCH_FILE.test(path);
+import { generatedAmong, type WrittenFile } from './generated-files.ts';
 
 /** Maximum number of directory entries that one search reads. */
 export const MAX_SEARCHED_ENTRIES = 10_000;
@@ -14,7 +10,6 @@ const STARTUP_MS = 10_000;
 const MAX_STARTUP_MS = 120_000;
 const MAX_DIRECTORIES = 10;
 
-type WrittenFile = Readonly<{ path: string; sizeBytes: number; changedAtMs: number }>;
 type Directory = WrittenFilesJson['Directories'][number];
 
 /**
@@ -28,11 +23,11 @@ export function summarizeWritten(
 ): Omit<WrittenFilesJson, 'Volumes'> {
   const records = output.split('\0').slice(0, -1);
   const Complete = records.at(-1) === '';
-  const files = records
-    .filter((record) => record !== '')
-    .map(parseRecord)
+  const all = records.filter((record) => record !== '').map(parseRecord);
+  const isGenerated = generatedAmong(all);
+  const files = all
     .filter(({ changedAtMs }) => changedAtMs >= Math.min(readyAtMs, startedAtMs + MAX_STARTUP_MS))
-    .filter((file) => isData(file, startedAtMs));
+    .filter((file) => !isFromStart(file, startedAtMs) && !isGenerated(file));
   return { Directories: directoriesOf(files), Complete };
 }
 
@@ -43,11 +38,10 @@ function parseRecord(record: string): WrittenFile {
   return { path, sizeBytes: Number(size), changedAtMs: Number(time) };
 }
 
-function isData({ path, sizeBytes, changedAtMs }: WrittenFile, startedAtMs: number): boolean {
+function isFromStart({ path, sizeBytes, changedAtMs }: WrittenFile, startedAtMs: number): boolean {
   // The runtime creates an empty file as the mount point of each mounted file.
-  if (sizeBytes === 0 && changedAtMs <= startedAtMs) return false;
-  if (path.startsWith('/etc/') && changedAtMs <= startedAtMs + STARTUP_MS) return false;
-  return !isScratchFile(path);
+  if (sizeBytes === 0 && changedAtMs <= startedAtMs) return true;
+  return path.startsWith('/etc/') && changedAtMs <= startedAtMs + STARTUP_MS;
 }
 
 /** Counts each file towards the topmost directory that has a written file, and shortens the paths until few remain. */
