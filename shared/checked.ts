@@ -10,3 +10,6 @@ export const unchecked = (reason: string): Unchecked => ({ kind: 'unchecked', re
 
 /** The result of a request that has reached its deadline. */
 export const TIMED_OUT = unchecked('there was no response in time');
+
+/** The result of a request for a route that the daemon does not have. */
+export const UNSUPPORTED = unchecked('a node runs an older version');

@@ -1,5 +1,4 @@
 import type { ServiceSpecJson } from '../shared/docker/api/service-spec.ts';
-import { nextForceUpdate } from '../shared/json/integers.ts';
 import type { Finding } from '../shared/project/plan/findings.ts';
 
 /** An action that the user must confirm. If the dialog asks for a count, `run` receives it. */
@@ -27,15 +26,6 @@ export function scaledTo(spec: ServiceSpecJson, count: number): ServiceSpecJson 
     return { ...spec, Mode: { ReplicatedJob: { ...ReplicatedJob, TotalCompletions: count } } };
   }
   throw new Error('A global service cannot be scaled');
-}
-
-/** Returns the spec with `ForceUpdate` incremented, which replaces all tasks. */
-export function withForceUpdate(spec: ServiceSpecJson): ServiceSpecJson {
-  const { TaskTemplate } = spec;
-  return {
-    ...spec,
-    TaskTemplate: { ...TaskTemplate, ForceUpdate: nextForceUpdate(TaskTemplate.ForceUpdate) },
-  };
 }
 
 export function tasksText(count: number): string {

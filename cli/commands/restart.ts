@@ -1,17 +1,14 @@
+import { longRunning } from '../../shared/model/service/restart.ts';
 import { requireArguments } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
 import { requireStack, resolveServices, stackServices } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { restartServices } from '../service/io/restart-services.ts';
-import { longRunning } from '../service/restart.ts';
+import { YES_TO_PLAN } from '../stack/ask/review.ts';
 
 const FLAGS = {
   detach: { short: 'd', about: 'Restart all services at once, and do not wait for the result' },
-  yes: {
-    short: 'y',
-    about:
-      'Do not ask for confirmation if the restart deletes files that tasks have written outside their volumes',
-  },
+  ...YES_TO_PLAN,
 } as const satisfies Flags;
 
 export const restart = command({

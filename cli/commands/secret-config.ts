@@ -9,6 +9,7 @@ import { printData, printLine, printList } from '../output/io/output.ts';
 import { confirmRemoval, YES } from '../output/io/removal.ts';
 import { fileRows } from '../output/rows.ts';
 import { withFileNames } from '../project/io/short-names.ts';
+import { YES_TO_PLAN } from '../stack/ask/review.ts';
 import { idsIn, rotate } from '../stack/secrets/rotate.ts';
 import type { FileKind } from '../stack/secrets/versions.ts';
 
@@ -94,13 +95,13 @@ const rotation = ({ kind, name, file }: Subject): Command =>
     name: 'rotate',
     about: `Replace the content of a ${kind} with the content of a file, and update the services that use it`,
     takes: 'NAME FILE',
-    flags: TIMEOUT_FLAG,
+    flags: { ...TIMEOUT_FLAG, ...YES_TO_PLAN },
     waits: true,
     examples: [`shoal ${kind} rotate ${name} ${file}`],
     async run({ engine, flags, rest }) {
       const [given, path] = nameAndFile(rest);
       const data = await readPayload(path);
-      const options = { withinMs: parseTimeoutMs(flags.timeout) };
+      const options = { withinMs: parseTimeoutMs(flags.timeout), yes: flags.yes };
       await interruptible(engine, (signal) =>
         rotate(engine, kind, given, data, { ...options, signal }),
       );

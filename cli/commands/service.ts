@@ -1,6 +1,7 @@
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { withForceUpdate } from '../../shared/model/service/restart.ts';
 import { scalingFacts, scalingFindings } from '../../shared/project/preview/scaling.ts';
 import { creationRefusal } from '../../shared/project/steps/check-steps.ts';
 import { serviceExplain } from '../autoscale/autoscale.ts';
@@ -17,7 +18,7 @@ import { REGISTRY_AUTH_FLAGS } from '../command-line/registry-auth-flags.ts';
 import { envFile } from '../files/io/input-file.ts';
 import { yamlFile } from '../files/io/yaml-file.ts';
 import { useRegistryLogins } from '../image/io/use-logins.ts';
-import { cronText, hasSchedule, withForceUpdate } from '../jobs/cron.ts';
+import { cronText, hasSchedule } from '../jobs/cron.ts';
 import { serviceDetails } from '../output/details.ts';
 import { printLine, printList, printOutput, warn } from '../output/io/output.ts';
 import { serviceRows, taskRows } from '../output/rows.ts';
@@ -28,6 +29,7 @@ import {
   rollBackService,
   updateService,
 } from '../service/io/change-service.ts';
+import { confirmLosses } from '../service/io/confirm-losses.ts';
 import { converge, followChange, followScaling } from '../service/io/converge.ts';
 import { plansOfDocker } from '../service/io/docker-plan.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
@@ -179,7 +181,7 @@ const rollback = command({
   name: 'rollback',
   about: 'Return a service to its previous spec',
   takes: 'SERVICE',
-  flags: DETACH,
+  flags: { ...DETACH, ...YES_TO_PLAN },
   waits: true,
   examples: ['shoal service rollback web'],
   async run({ engine, flags, rest }) {
@@ -188,6 +190,7 @@ const rollback = command({
     const service = await engine.getForUpdate<ServiceJson>(path);
     if (service.PreviousSpec === undefined)
       throw new Error(`cannot roll back service ${name}: it has no previous spec`);
+    await confirmLosses(engine, flags, [service.Spec], [service.PreviousSpec]);
     (await rollBackService(engine, service)).forEach(warn);
     if (flags.detach) return printLine(`started the rollback of ${name}`);
     await followChange(engine, service.ID, 'rollback');
@@ -248,6 +251,7 @@ const update = command({
     ...BUILD_ON_FLAG,
     ...REGISTRY_AUTH_FLAGS,
     ...DETACH,
+    ...YES_TO_PLAN,
   },
   waits: true,
   examples: ['shoal service update web --build .', 'shoal service update web --image web:2'],
@@ -263,6 +267,7 @@ const update = command({
       flags.image === undefined
         ? await build([imageRepository(Spec)], buildOptions(flags.build ?? '', flags))
         : [flags.image];
+    await confirmLosses(engine, flags, [Spec], [withImage(Spec, image)]);
     await useRegistryLogins(engine, flags);
     const stopped = await incompleteDataWarnings(engine, { service: [ID] }, 'update');
     const warnings = await updateService(engine, ID, {

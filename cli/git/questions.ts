@@ -6,7 +6,7 @@ import { databaseOfView } from '../../shared/project/plan/database-kinds.ts';
 import { type Transition, updatesOf } from '../../shared/project/plan/facts.ts';
 import { classOf, type Finding } from '../../shared/project/plan/findings.ts';
 import { isPersistent, placesOf } from '../../shared/project/plan/places.ts';
-import { questionsOf } from '../../shared/project/plan/questions.ts';
+import { identityOf, questionsOf } from '../../shared/project/plan/questions.ts';
 import { findingText } from '../../shared/project/plan/text.ts';
 import type { UnplacedVolume } from '../../shared/project/resolve/existing-volumes.ts';
 import { shortHash } from '../../shared/text/short-hash.ts';
@@ -24,13 +24,7 @@ export type ReviewInput = Readonly<{
 }>;
 
 /** The findings that a terminal only shows. Nobody reads the plan of a push, so they need an approval too. */
-const ALSO_ASKED: ReadonlySet<Finding['code']> = new Set([
-  'unchecked',
-  'service-removed',
-  'files-deleted',
-]);
-/** The fields that can change between two plans of one commit, although the finding is the same. */
-const MEASUREMENTS = new Set(['files', 'sizeBytes', 'isComplete', 'reason', 'reasons', 'nodes']);
+const ALSO_ASKED: ReadonlySet<Finding['code']> = new Set(['unchecked', 'service-removed']);
 const UNCHECKED_RETRIES = 3;
 
 /** Returns the questions about a plan that an approval does not cover. */
@@ -43,7 +37,7 @@ export function openQuestions(
   const ofFindings = findings
     .filter((one) => asked.has(one) || ALSO_ASKED.has(one.code) || classOf(one) === 'destructive')
     .map((one) => ({
-      key: `${one.code}-${shortHash(JSON.stringify(one, (name, value) => (MEASUREMENTS.has(name) ? undefined : value)))}`,
+      key: `${one.code}-${shortHash(identityOf(one))}`,
       text: findingText(one),
       isDestructive: classOf(one) === 'destructive',
     }));

@@ -1,6 +1,4 @@
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { nextForceUpdate } from '../../shared/json/integers.ts';
 import { CRON_SCHEDULE_LABEL, CRON_TIME_ZONE_LABEL } from '../../shared/labels/names.ts';
 import { ageText } from '../terminal/table.ts';
 import { modeText, replicasText } from './job-progress.ts';
@@ -28,11 +26,4 @@ export function cronText(service: ServiceJson, nowMs: number): string {
       : `Next run: ${next}, in ${ageText(Date.parse(next) - nowMs)}`,
     '',
   ].join('\n');
-}
-
-/** Returns a spec that makes a job run again, like `docker service update --force`. */
-export function withForceUpdate(spec: ServiceSpecJson): ServiceSpecJson {
-  const { TaskTemplate } = spec;
-  const ForceUpdate = nextForceUpdate(TaskTemplate.ForceUpdate);
-  return { ...spec, TaskTemplate: { ...TaskTemplate, ForceUpdate } };
 }

@@ -65,13 +65,14 @@ async function planAndAsk(
     throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
   }
   const refused = refusedFindings(findings, facts, body.AllowEmptyVolumes ?? false);
-  const consent = { yes, 'allow-destructive': allowDestructive || refused.length === 0 };
+  const consent = { yes, 'allow-destructive': allowDestructive };
   const trial = async (allowsDowntime: boolean) => {
     if (!features.has('data-carries')) return [unsupportedFlag('--keep-data').message];
     const kept = { ...body, KeepData: true, ...(allowsDowntime && { AllowDowntime: true }) };
     return (await previewRollback(engine, stack, kept, fileChoices)).refusals;
   };
-  if (findings.length > 0) await reviewPlan(engine, review, consent, trial);
+  if (findings.length > 0)
+    await reviewPlan(engine, review, consent, trial, refused.length === 0 ? [] : findings);
   await prepareBinds(engine, stack, binds);
   // The default target can change while the user reads the plan.
   return { ...body, To: release.RollbackTo ?? body.To };

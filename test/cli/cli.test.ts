@@ -1,5 +1,5 @@
 import test from 'ava';
-import { cronText, withForceUpdate } from '../../cli/jobs/cron.ts';
+import { cronText } from '../../cli/jobs/cron.ts';
 import { nodeRows, serviceRows, taskRows } from '../../cli/output/rows.ts';
 import {
   type ServiceFlags,
@@ -9,6 +9,7 @@ import {
 } from '../../cli/service/service-spec.ts';
 import { ageText, table } from '../../cli/terminal/table.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import { withForceUpdate } from '../../shared/model/service/restart.ts';
 
 const FLAGS: ServiceFlags = {
   name: 'web',

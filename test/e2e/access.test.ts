@@ -1,4 +1,4 @@
-// Tests per-user permissions, using the docker CLI with client certificates and the shoal CLI with tokens.
+// Tests per-user permissions, using the docker CLI with client certificates, the shoal CLI with tokens, and the dashboard.
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -12,7 +12,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
+import type { Locator } from 'playwright-core';
+import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { TEST_CACHE, testProgram } from '../support/programs.ts';
+import { opened, row } from '../web/jobs/job.ts';
 import { guideBlocks, guideSteps, openRunner } from './support/ci-job.ts';
 import { type Host, IMAGE, type Output, TestCluster, until } from './support/cluster.ts';
 import { startDocker } from './support/docker-daemon.ts';
@@ -270,10 +273,13 @@ test.serial('the commands of the CI guide build and deploy with a scoped token',
     await cluster.execIn(task, '/busybox cp -r /page /upload');
   writeFileSync(`${PROJECT}/.env`, 'DB_PASSWORD=hunter2\n');
   appendFileSync(`${PROJECT}/Dockerfile`, 'COPY .env /\n');
-  const { stderr } = await runner.shoal(token, 'stack deploy shop');
+  const { code, stderr } = await runner.shoal(token, 'stack deploy shop');
+  t.is(code, 1);
+  t.regex(stderr, /deletes data.*--yes/s);
   t.regex(stderr, /^Warning: this deletes the files that shop_web has written .*\(2 files/m);
   t.regex(stderr, /^Warning: the image of shop_web contains the secret file \/\.env/m);
   t.notRegex(stderr, /cannot check/);
+  t.like(await runner.shoal(token, 'stack deploy --yes shop'), { code: 0 });
   rmSync(`${PROJECT}/.env`);
 
   writeFileSync(`${PROJECT}/Dockerfile`, 'FROM scratch\nRUN --network=host ["/none"]\n');
@@ -348,4 +354,92 @@ test.serial('the token API follows the role of a node, until it is turned off', 
   await becomes(h1, '404');
   t.regex(await cluster.shoal(h1, 'swarm', 'update', '--no-token-api'), /is off/);
   await becomes(h1, CLOSED);
+});
+
+const filesStack = (version: number) => `services:
+  web:
+    image: ${IMAGE}
+    environment: {VERSION: "${version}"}
+    stop_signal: SIGKILL
+    healthcheck: {test: "true", interval: 200ms}
+    deploy: {placement: {constraints: [node.role==worker]}, update_config: {monitor: 1ms}}
+`;
+
+test.serial('the dashboard names written files and asks before it deletes them', async (t) => {
+  const h1 = cluster.host(1);
+  await cluster.shoal(h1, 'cluster', 'update', '--dashboard');
+  await until('the dashboard', async () => (await statusOfPort(h1)) === '200');
+  writeFileSync(`${FOLDER}/password`, 'correct-horse-battery');
+  for (const version of [1, 2]) {
+    writeFileSync(`${FOLDER}/files.yaml`, filesStack(version));
+    await cluster.shoal(h1, 'stack', 'deploy', '-c', `${FOLDER}/files.yaml`, 'files');
+  }
+  const readyTask = (formerId = '') =>
+    until('a ready task', async () =>
+      (await cluster.tasks(h1, 'files_web')).find(
+        ({ ID, Status }) => ID !== formerId && Status.State === 'running' && Status.ReadyAt,
+      ),
+    );
+  const browser = await openBrowser(['--no-proxy-server']);
+  t.teardown(() => browser.close());
+
+  for (const role of [['admin'], ['operator', '--prefix', 'files_']]) {
+    const name = `the-${role[0]}`;
+    const password = ['--password-file', `${FOLDER}/password`];
+    await cluster.shoal(h1, 'user', 'add', name, ...password, '--role', ...role);
+    const task = await readyTask();
+    await cluster.execIn(
+      task,
+      'sh',
+      '-c',
+      'mkdir -p /app/media /app/staticfiles; cd /app; date | tee media/photo staticfiles/logo.png celerybeat-schedule',
+    );
+    const page = await browser.newPage({ ignoreHTTPSErrors: true });
+    page.setDefaultTimeout(BROWSER_WITHIN_MS);
+    await page.goto(`https://${h1.address}:2378/`);
+    await page.getByLabel('Name').fill(name);
+    await page.getByLabel('Password').fill('correct-horse-battery');
+    await page.getByRole('button', { name: 'Sign in', exact: true }).click();
+    await page.getByRole('link', { name: 'Stacks' }).click();
+    await row(page, 'stacks', 'files').click();
+
+    const answer = async (dialog: Locator, button: string, isAccepted = false) => {
+      const warning =
+        /files_web has written outside its volumes, in \/app\/media \(1 file, \d+ B\)\./;
+      await dialog.getByLabel('Plan').getByText(warning).waitFor();
+      t.notRegex(await dialog.innerText(), /cannot check/);
+      const asked = page.waitForEvent('dialog').then(async (question) => {
+        t.regex(question.message(), warning);
+        await (isAccepted ? question.accept() : question.dismiss());
+      });
+      await Promise.all([asked, dialog.getByRole('button', { name: button, exact: true }).click()]);
+    };
+    const open = async (button: string, title: RegExp) => {
+      await opened(page, 'Stack files').getByRole('button', { name: button }).first().click();
+      return page.getByRole('dialog', { name: title });
+    };
+    for (const action of ['Roll back', 'Restart']) {
+      const dialog = await open(`${action}…`, new RegExp(`^${action} files`));
+      await answer(dialog, action);
+      await dialog.getByRole('button', { name: 'Cancel' }).click();
+    }
+    const editor = await open('Edit…', /^Edit files/);
+    await editor
+      .getByLabel('Compose file')
+      .and(page.locator(':not([readonly])'))
+      .fill(filesStack(name.length));
+    await answer(editor, 'Apply');
+    t.is((await cluster.execIn(task, 'ls /app/media')).stdout.trim(), 'photo');
+    if (role[0] === 'admin') {
+      await answer(editor, 'Apply', true);
+      await opened(page, 'Stack files').getByText('release 3 (deployed)').waitFor();
+    } else {
+      page.once('dialog', (question) => question.accept());
+      await editor.getByRole('button', { name: 'Cancel' }).click();
+      await row(page, 'stacks', 'files').click();
+      await answer(await open('Restart…', /^Restart files/), 'Restart', true);
+    }
+    await readyTask(task.ID);
+    await page.close();
+  }
 });

@@ -57,7 +57,7 @@ function deploy(version: number, group?: string): Promise<string> {
     volumes: Object.fromEntries(MEMBERS.map((member) => [`data-${member}`, {}])),
   };
   writeFileSync(join(hosts.directory, 'kv.yaml'), JSON.stringify(file));
-  return shoal('stack', 'deploy', '--resolve-image', 'never', '-c', 'kv.yaml', 'kv');
+  return shoal('stack', 'deploy', '--yes', '--resolve-image', 'never', '-c', 'kv.yaml', 'kv');
 }
 
 /** Returns the running task of each member. */

@@ -471,7 +471,10 @@ class Session {
     return violations;
   }
 
-  async #shoal(args: readonly string[], token?: string): Promise<Result> {
+  async #shoal(given: readonly string[], token?: string): Promise<Result> {
+    // The oracle checks that the warnings are printed, so the user accepts them.
+    const asks = /^(deploy|rollback|scale|secret rotate) /.test(`${given.join(' ')} `);
+    const args = asks ? [...given, '--yes'] : given;
     const result = await this.#hosts.shoal(this.#options.cli, this.#directory, args, token);
     if (token) this.#events.push('command with a token');
     const status = result.code === 0 ? '' : `[exit code ${result.code}]`;

@@ -113,6 +113,7 @@ import { type Caller, SOCKET_CALLER } from '../../shared/access/caller.ts';
 import type { DiskUsage } from '../../shared/disk/pressure.ts';
 import type { SourceState } from '../../shared/docker/api/bind-sources.ts';
 import type { HostDiskUsageJson } from '../../shared/docker/api/disk-usage.ts';
+import type { WrittenFilesJson } from '../../shared/docker/api/written-files.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import {
   type GetAutoscalingRequest,
@@ -209,10 +210,12 @@ const EMPTY_ACCESS_LOG: NodeAccessLog = {
   },
 };
 
-/** The played containers have no file system, so a search finds nothing in them. */
-class UnwrittenFiles extends ContainerFiles {
+/** The played containers have no file system, so a test supplies the result of a search. */
+class PlayedFiles extends ContainerFiles {
+  search: () => WrittenFilesJson = () => ({ Directories: [], Volumes: [], Complete: true });
+
   override async written() {
-    return { Directories: [], Volumes: [], Complete: true };
+    return this.search();
   }
 }
 
@@ -236,6 +239,11 @@ export class EngineHost {
   readonly events = new LocalEventBus(systemClock);
   readonly networks = fakeHostNetworks((change) => this.events.publish(networkEvent(change)));
   readonly builder = new FakeBuilder();
+  readonly files = new PlayedFiles({
+    runtime: this.runtime,
+    tool: new FileTool('/missing'),
+    layers: { directories: async () => [], user: async () => ({ uid: 0, gid: 0 }) },
+  });
   readonly volumeClaims = new VolumeClaims();
   readonly store = new Store({});
   readonly consensus = new InMemoryConsensus(this.store);
@@ -450,11 +458,7 @@ export class EngineHost {
       plugins,
       ...ownArchives,
       volumeClaims: this.volumeClaims,
-      files: new UnwrittenFiles({
-        runtime: this.runtime,
-        tool: new FileTool('/missing'),
-        layers: { directories: async () => [], user: async () => ({ uid: 0, gid: 0 }) },
-      }),
+      files: this.files,
       builder: this.builder,
       contexts,
       contextChunks: new ContextChunks(join(folder, 'chunks'), systemClock, fakeSpace()),

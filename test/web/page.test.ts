@@ -198,6 +198,7 @@ test.serial(
     await confirm.getByText('Create shop_cache').waitFor();
     await confirm.locator('.removed').getByText(MARKUP).waitFor();
     t.is(serviceNamed(host, 'shop_cache'), undefined, 'nothing happens before the button');
+    page.once('dialog', (one) => one.accept()); // The rollback overwrites the label.
     await confirm.getByRole('button', { name: 'Roll back' }).click();
     await stack.getByText('release 3 (deployed)').waitFor();
     await history.first().getByText('rollback to 1').waitFor();
@@ -304,6 +305,7 @@ volumes: {data: {}, files: {driver_opts: {type: none, o: bind, device: "${path |
   await preview.getByText('another stack writes to /srv/files').waitFor();
   t.true(await preview.getByRole('button', { name: 'Roll back' }).isDisabled());
   await preview.getByLabel(LABEL).check();
+  page.once('dialog', (one) => one.accept());
   await preview.getByRole('button', { name: 'Roll back' }).click();
   await stack.getByText('release 4 (deployed)').waitFor();
   await stack.getByRole('button', { name: 'Close' }).click();

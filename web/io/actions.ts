@@ -2,13 +2,19 @@ import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { StoredBackupJson } from '../../shared/docker/api/volume-replacement.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
+import {
+  longRunning,
+  restartRefusal,
+  withForceUpdate,
+} from '../../shared/model/service/restart.ts';
 import { removeStack } from '../../shared/project/steps/apply.ts';
-import { type Action, scaledTo, tasksText, withForceUpdate } from '../actions.ts';
+import { type Action, scaledTo, tasksText } from '../actions.ts';
 import type { Restorable } from '../backups.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
-import { change, cluster, post, remove } from './api.ts';
+import { change, cluster, filtersQuery, get, post, remove } from './api.ts';
 
 export function scale({ id, name, stack, wanted }: ServiceRow, isScaled: boolean): Action {
   const byLoad = isScaled ? ' Autoscaling may change the replica count again.' : '';
@@ -37,12 +43,51 @@ export function scale({ id, name, stack, wanted }: ServiceRow, isScaled: boolean
   };
 }
 
-export function restart({ id, name, wanted }: ServiceRow): Action {
+export function restart({ id, name, stack, wanted }: ServiceRow): Action {
   return {
     title: `Restart ${name}`,
     effect: () => `Replaces ${tasksText(wanted)} with a rolling update.`,
+    stack: stack || undefined,
+    ...restarting(async () => [await get<ServiceJson>(`services/${id}`)]),
+  };
+}
+
+export function restartStack({ name }: StackRow): Action {
+  const query = filtersQuery({ label: [`${STACK_LABEL}=${name}`] });
+  return {
+    title: `Restart ${name}`,
+    effect: () =>
+      'Replaces the tasks of all services at the same time, each with a rolling update. Jobs do not run again.',
+    stack: name,
+    ...restarting(async () => {
+      const services = longRunning(await get<ServiceJson[]>(`services?status=true&${query}`));
+      if (services.length === 0) throw new Error('The stack has no running services.');
+      return services;
+    }),
+  };
+}
+
+/** Restarts the services that `read` has returned for the plan. */
+function restarting(read: () => Promise<readonly ServiceJson[]>) {
+  let services: readonly ServiceJson[] = [];
+  return {
     button: 'Restart',
-    run: () => change<ServiceJson>(`services/${id}`, withForceUpdate),
+    async loadPlan() {
+      const { readLosses } = await import('../../shared/project/preview/read-plan.ts');
+      services = await read();
+      for (const service of services) {
+        const refusal = restartRefusal(service);
+        if (refusal) throw new Error(`Cannot restart ${service.Spec.Name}: ${refusal}`);
+      }
+      const findings = await readLosses(
+        cluster,
+        services.map(({ Spec }) => Spec),
+      );
+      return () => findings;
+    },
+    async run() {
+      for (const { ID } of services) await change<ServiceJson>(`services/${ID}`, withForceUpdate);
+    },
   };
 }
 

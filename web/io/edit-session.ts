@@ -183,7 +183,7 @@ export async function openService(service: string): Promise<EditSession> {
   const original = await loadOriginal(service);
   const preview = async (draft: Source): Promise<Preview> => {
     try {
-      const changes = planText(original, draft.Files[ROOT_FILE] ?? '');
+      const changes = await planText(original, draft.Files[ROOT_FILE] ?? '');
       const apply = (onStep: (step: Step) => void) => applyPlan(changes, onStep).then(() => false);
       return { errors: [], missingFiles: [], changes, ...(changes.steps.length > 0 && { apply }) };
     } catch (error) {

@@ -16,7 +16,7 @@ import {
   type Lifted,
   withOverrides,
 } from '../../shared/project/preview/overrides.ts';
-import { readPlan } from '../../shared/project/preview/read-plan.ts';
+import { readPlan, readServicePlan } from '../../shared/project/preview/read-plan.ts';
 import { releaseVariables } from '../../shared/project/preview/release-variables.ts';
 import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
@@ -124,7 +124,7 @@ export async function previewServiceRollback(
   };
   const [before, after, networks] = [plain(Spec), plain(PreviousSpec), await networkNames(cluster)];
   return {
-    findings: (await readPlan(cluster, { before, after, networks })).findings,
+    findings: await readServicePlan(cluster, { before, after, networks }),
     difference: specDifference(
       before,
       after,

@@ -12,8 +12,7 @@ import { readStack, type Stack } from '../../shared/project/compose/stack.ts';
 import { writeStack } from '../../shared/project/compose/write-stack.ts';
 import { mergedEdit } from '../../shared/project/edit/merge-edit.ts';
 import type { Finding } from '../../shared/project/plan/findings.ts';
-import { specTransition } from '../../shared/project/plan/json-facts.ts';
-import { planChanges } from '../../shared/project/plan/plan.ts';
+import { readServicePlan } from '../../shared/project/preview/read-plan.ts';
 import { applyStep } from '../../shared/project/steps/apply.ts';
 import { checkSteps, clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/steps/io/difference.ts';
@@ -51,21 +50,25 @@ export type Plan = Readonly<{
 }>;
 
 /** Plans the changes for an edited Compose file. Throws an Error that names the invalid line. */
-export function planText(original: Original, text: string): Plan {
+export function planText(original: Original, text: string): Promise<Plan> {
   return planOver(original, parseYaml(text));
 }
 
 /** Plans the creation of a service from the Compose tree that the new-service form produces. */
-export function planTree(original: Original, tree: unknown): Plan {
+export function planTree(original: Original, tree: unknown): Promise<Plan> {
   return planOver({ ...original, text: '' }, nodeOf(tree, { file: '', line: 1, directory: '' }));
 }
 
-function planOver({ text, networks }: Original, file: Node): Plan {
+async function planOver({ text, networks }: Original, file: Node): Promise<Plan> {
   const before = text === '' ? undefined : read(parseYaml(text)).stack;
   const { stack, notes } = read(file);
   return {
     steps: stepsBetween(before, stack, networks, mergedEdit),
-    findings: planChanges(specTransition(before?.services ?? [], stack.services)),
+    findings: await readServicePlan(cluster, {
+      before: before?.services ?? [],
+      after: stack.services,
+      networks: new Map(),
+    }),
     notes: notes.map(noteText),
     difference: differenceOf(before, stack, ''),
   };

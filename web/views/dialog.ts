@@ -59,11 +59,17 @@ export function Warnings({ warnings }: Readonly<{ warnings: readonly string[] }>
     : h('p', { class: 'problem', role: 'status' }, warnings.join(' '));
 }
 
-/** Returns a function that renders an action's plan for a count. Few actions have a plan, so its code is loaded on demand. */
+/** Returns functions that render an action's plan for a count, and that ask about its warnings. Few actions have a plan, so its code is loaded on demand. */
 async function planViewOf({ loadPlan, stack }: Action) {
   if (loadPlan === undefined) return undefined;
-  const [findingsFor, { Plan }] = await Promise.all([loadPlan(), import('./plan.ts')]);
-  return (count: number) => h(Plan, { stack, findings: findingsFor(count) });
+  const [findingsFor, { Plan, confirmWarnings }] = await Promise.all([
+    loadPlan(),
+    import('./plan.ts'),
+  ]);
+  return {
+    draw: (count: number) => h(Plan, { stack, findings: findingsFor(count) }),
+    confirm: (count: number) => confirmWarnings(findingsFor(count)),
+  };
 }
 
 export function Confirm({ action, close }: Readonly<{ action: Action; close: () => void }>) {
@@ -77,7 +83,7 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
   const failure = problem || loaded.problem;
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (!canRun) return;
+    if (!canRun || loaded.value?.confirm(count) === false) return;
     setBusy(true);
     try {
       await action.run(count);
@@ -115,7 +121,7 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
         ),
       h('p', null, isValid ? action.effect(count) : 'Enter a whole number of 0 or more.'),
       h(Warnings, { warnings: action.warnings ?? [] }),
-      isValid && loaded.value?.(count),
+      isValid && loaded.value?.draw(count),
       failure && h('p', { class: 'problem', role: 'alert' }, failure),
       h(
         'div',

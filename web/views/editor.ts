@@ -3,6 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { sameValue } from '../../shared/model/equal.ts';
 import { type Source, sourceWith, textOf } from '../../shared/project/edit/source.ts';
 import { classOf } from '../../shared/project/plan/findings.ts';
+import { identityOf } from '../../shared/project/plan/questions.ts';
 import type { Step } from '../../shared/project/steps/steps.ts';
 import { type EditSession, openService, openStack, type Preview } from '../io/edit-session.ts';
 import { messageOf } from '../io/feeds.ts';
@@ -279,7 +280,9 @@ function effectOf({ changes, lifted }: Preview): string {
     changes?.steps.map(({ kind, name }) => [kind, name]),
     lines,
     changes?.summary,
-    changes?.findings.filter((one) => classOf(one) !== 'ordinary' || one.code === 'data-carried'),
+    changes?.findings
+      .filter((one) => classOf(one) !== 'ordinary' || one.code === 'data-carried')
+      .map(identityOf),
   ]);
 }
 

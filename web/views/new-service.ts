@@ -23,7 +23,7 @@ export function NewService({ close }: Readonly<{ close: () => void }>) {
     event.preventDefault();
     setBusy(true);
     try {
-      await applyPlan(planTree(original, fileOfForm(form)), () => undefined);
+      await applyPlan(await planTree(original, fileOfForm(form)), () => undefined);
       close();
     } catch (error) {
       // Strip the Compose line number and path from the message, because the form has neither.

@@ -5,7 +5,7 @@ import { previewServiceRollback, previewStackRollback, type Rollback } from '../
 import type { ServiceRow } from '../model.ts';
 import { Dialog } from './dialog.ts';
 import { Difference } from './difference.ts';
-import { KeepData, Plan, Refusals, useConsent } from './plan.ts';
+import { confirmWarnings, KeepData, Plan, Refusals, useConsent } from './plan.ts';
 import { useLoaded } from './use-loaded.ts';
 
 type Close = (hasStarted: boolean) => void;
@@ -98,7 +98,7 @@ function Preview({ title, effect, refusal, stack, plan, close, ...rest }: Previe
   const consent = useConsent(findings, plan?.lifted);
   const submit = async (event: Event) => {
     event.preventDefault();
-    if (plan === undefined || isStale || consent.isMissing) return;
+    if (plan === undefined || isStale || consent.isMissing || !confirmWarnings(findings)) return;
     setBusy(true);
     try {
       await plan.start(consent.allowed);

@@ -7,7 +7,7 @@ import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
 import { sourceSummary } from '../../shared/git/text.ts';
 import { stackPath } from '../../shared/project/steps/release.ts';
 import { stateText } from '../../shared/project/verdict/text.ts';
-import { removeStackAction } from '../io/actions.ts';
+import { removeStackAction, restartStack } from '../io/actions.ts';
 import { cluster } from '../io/api.ts';
 import { watchValue } from '../io/feeds.ts';
 import type { ServiceRow } from '../model.ts';
@@ -83,6 +83,11 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
     problem: reason,
     buttons: [
       git && h(ActionButton, { label: 'Git', onClick: () => navigate({ kind: 'git', tab: '' }) }),
+      h(ActionButton, {
+        label: 'Restart…',
+        deniedReason,
+        onClick: () => confirm(restartStack(stack)),
+      }),
       h(ActionButton, {
         label: 'Roll back…',
         deniedReason:

@@ -1,7 +1,13 @@
 import type { IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { type Duplex, Readable } from 'node:stream';
-import { type Checked, checked, TIMED_OUT, unchecked } from '../../../shared/checked.ts';
+import {
+  type Checked,
+  checked,
+  TIMED_OUT,
+  UNSUPPORTED,
+  unchecked,
+} from '../../../shared/checked.ts';
 import type { StringMap } from '../../../shared/docker/api/common.ts';
 import { CLUSTER_HEADER, MISDIRECTED } from '../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -202,7 +208,7 @@ export class Engine {
       const text = await readAll(body);
       if (status < 400) return checked(JSON.parse(text) as T);
       const error = errorOf(path, status, text, true);
-      return unchecked(isUnknownRoute(error) ? 'a node runs an older version' : error.message);
+      return isUnknownRoute(error) ? UNSUPPORTED : unchecked(error.message);
     } catch (error) {
       const isUnreachable =
         error instanceof ConnectionLostError || error instanceof DaemonGoneError;

@@ -5,7 +5,7 @@ import { readLocations } from '../../../shared/project/resolve/volume-locations.
 import type { Engine } from '../../engine/io/engine.ts';
 import { sshAddress } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
-import { confirm } from '../../terminal/io/confirm.ts';
+import { canConfirm, confirm } from '../../terminal/io/confirm.ts';
 import { earlierNodes } from '../reinstalled.ts';
 import { updateNode } from './nodes.ts';
 import { demote } from './roles.ts';
@@ -82,7 +82,7 @@ async function offer(
     );
   }
   const question = `Remove the old node, and give its labels to ${nameOf(server.target)}?`;
-  if (isAgreed || (process.stdin.isTTY && (await confirm(question, '--replace')))) return true;
+  if (isAgreed || (canConfirm() && (await confirm(question, '--replace')))) return true;
   if (old.ManagerStatus) {
     throw new Error(
       `the old manager ${hostnameOf(old)} would still count toward the quorum: add --replace, or first run "shoal node rm --force ${old.ID}". No server was changed`,

@@ -1,14 +1,13 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import { restartRefusal, withForceUpdate } from '../../../shared/model/service/restart.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { interruptible } from '../../follow/io/interruptible.ts';
-import { hasSchedule, withForceUpdate } from '../../jobs/cron.ts';
+import { hasSchedule } from '../../jobs/cron.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
-import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
-import { restartRefusal } from '../restart.ts';
 import { updateService } from './change-service.ts';
+import { confirmLosses } from './confirm-losses.ts';
 import { followChange } from './converge.ts';
-import { deletedFilesWarnings } from './deleted-files.ts';
 import { incompleteDataWarnings } from './initializing-tasks.ts';
 
 /**
@@ -25,10 +24,11 @@ export async function restartServices(
 ): Promise<void> {
   const waiting = [...new Map(services.map((service) => [service.ID, service])).values()];
   waiting.forEach(checkRestart);
-  const deleted = await deletedFilesWarnings(engine, waiting);
-  deleted.forEach(warn);
-  if (deleted.length > 0 && !yes && (await confirmOnTerminal('Restart anyway?')) === false)
-    throw new Error('cancelled: nothing was restarted');
+  await confirmLosses(
+    engine,
+    { yes },
+    waiting.map(({ Spec }) => Spec),
+  );
   try {
     await interruptible(engine, async () => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift())

@@ -12,7 +12,8 @@ import type { Flags } from '../../command-line/command.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printNote, statusArea } from '../../output/io/output.ts';
-import { confirmOnTerminal, isAttended } from '../../terminal/io/confirm.ts';
+import { confirmWarnings } from '../../service/io/confirm-losses.ts';
+import { isAttended } from '../../terminal/io/confirm.ts';
 import {
   asLines,
   type Style,
@@ -22,7 +23,11 @@ import {
 } from '../../terminal/styled.ts';
 
 export const YES_TO_PLAN = {
-  yes: { short: 'y', about: 'Do not ask before applying a plan that has warnings' },
+  yes: {
+    short: 'y',
+    about:
+      'Accept the warnings without a question. Without a terminal, a change that deletes data or exposes a sensitive port needs this flag',
+  },
 } as const satisfies Flags;
 
 export const PLAN_FLAGS = {
@@ -94,25 +99,24 @@ export function refusalError(
 }
 
 /**
- * Prints a plan. Throws if the plan is destructive and that is not allowed, if the user answers its question with no,
- * or if the plan is outdated by the time of the answer.
+ * Prints a plan. Throws if the plan is destructive and that is not allowed, if its question is not answered with yes,
+ * or if the plan is outdated by the time of the answer. The `refused` findings are those that need `--allow-destructive`.
  */
 export async function reviewPlan(
   engine: Engine,
   review: Review,
   consent: Consent,
   trial?: CopyTrial,
+  refused = review.findings,
 ): Promise<void> {
   printPlan(engine, review);
   const refusal = consent['allow-destructive']
     ? undefined
-    : await destructiveRefusal(review.findings, trial);
+    : await destructiveRefusal(refused, trial);
   if (refusal !== undefined) throw new Error(`${refusal}\nNothing was changed.`);
-  if (consent.yes || questionsOf(review.findings).length === 0 || !isAttended()) return;
-  const shown = await specsOf(engine, review);
-  const answer = await confirmOnTerminal('Continue?');
-  if (answer === false) throw new Error('nothing was changed');
-  if (answer === undefined) return;
+  if (consent.yes || questionsOf(review.findings).length === 0) return;
+  const shown = isAttended() ? await specsOf(engine, review) : [];
+  if (!(await confirmWarnings(review.findings, consent['allow-destructive']))) return;
   const changed = changedServices(specTransition(shown, await specsOf(engine, review)));
   if (changed.length > 0)
     throw new Error(

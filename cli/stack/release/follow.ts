@@ -35,6 +35,8 @@ export type FollowOptions = Readonly<{
   reporting: Reporting;
   /** The value of `--timeout`. The leader applies it to each wait, and the client to a wait during which it loses the managers. */
   timeoutMs?: number | undefined;
+  /** The warnings that were printed with the plan, and that the release can repeat. */
+  shownWarnings?: readonly string[];
 }>;
 
 /**
@@ -115,7 +117,8 @@ async function untilEnded(
       printed = Applied;
       changedAtMs = performance.now();
     }
-    for (const warning of release.Warnings.slice(warned)) warn(warning);
+    for (const warning of release.Warnings.slice(warned))
+      if (!options.shownWarnings?.includes(warning)) warn(warning);
     warned = release.Warnings.length;
     const isRunning = release.State === 'deploying' || release.State === 'paused';
     if (detach && isRunning && isApplied(release)) return { ...release, State: 'deploying' };

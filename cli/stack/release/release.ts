@@ -30,7 +30,8 @@ export async function release(
     options,
   );
   const recorded = await recordRelease(engine, planned, options);
-  const ended = recorded && (await withFileChecks(followRelease(engine, recorded, options)));
+  const following = { ...options, shownWarnings: planned.warnings };
+  const ended = recorded && (await withFileChecks(followRelease(engine, recorded, following)));
   const [[newest] = []] =
     ended === undefined
       ? await Promise.all([

@@ -8,8 +8,10 @@ import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { createOnce, repeat } from '../../follow/io/repeat.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { updateService } from '../../service/io/change-service.ts';
+import { confirmLosses } from '../../service/io/confirm-losses.ts';
 import { type WatchOptions, watchServices } from '../../service/io/service-watch.ts';
 import { replaceVolumeSecrets } from '../../volume/io/volume-update.ts';
+import type { Consent } from '../ask/review.ts';
 import { contentVersion } from './io/content-version.ts';
 import {
   type FileKind,
@@ -33,7 +35,7 @@ export async function rotate(
   kind: FileKind,
   given: string,
   data: Uint8Array,
-  options: Omit<WatchOptions, 'updated'>,
+  { yes, ...options }: Omit<WatchOptions, 'updated'> & Pick<Consent, 'yes'>,
 ): Promise<void> {
   const objects = await engine.get<FileJson[]>(`/${kind}s`);
   const known =
@@ -61,6 +63,12 @@ export async function rotate(
       `cannot rotate ${kind} ${name}: the name with a version suffix would exceed ${MAX_NAME_LENGTH} characters`,
     );
   }
+  const earlier = obsoleteVersions(version, name, found?.ID);
+  const replaced = new Set(earlier.map(({ ID }) => ID));
+  const users = services.filter(({ Spec }) => usedIds(Spec).some((each) => replaced.has(each)));
+  const specs = users.map(({ Spec }) => Spec);
+  const next = specs.map((spec) => withFile(spec, kind, replaced, { id: own, name: own }));
+  await confirmLosses(engine, { yes }, specs, next);
   const create = (as: string) =>
     createOnce(() => engine.post<{ ID: string }>(`/${kind}s/create`, version.body(as)));
   if (found !== undefined) await recordRotation(engine, found, version.body(own));
@@ -70,9 +78,6 @@ export async function rotate(
     const created = await create(own);
     id = (created ?? (await engine.get<FileJson>(`/${kind}s/${encodeURIComponent(own)}`))).ID;
   }
-  const earlier = obsoleteVersions(version, name, id);
-  const replaced = new Set(earlier.map(({ ID }) => ID));
-  const users = services.filter(({ Spec }) => usedIds(Spec).some((each) => replaced.has(each)));
   for (const { ID, Spec } of users) {
     options.signal.throwIfAborted();
     printLine(`Updating service ${Spec.Name}`);

@@ -5,18 +5,24 @@ import { InterruptedError } from '../interrupted-error.ts';
 import { safeText } from '../safe-text.ts';
 
 /**
- * Prompts for confirmation on the terminal. If there is no terminal, throws an error that suggests `flag`, which skips
+ * Prompts for confirmation on the terminal. Without a terminal and in CI, throws an error that suggests `flag`, which skips
  * the prompt. Throws InterruptedError on Ctrl-C, because a command can continue after the answer "no".
  */
 export async function confirm(question: string, flag: string): Promise<boolean> {
-  if (!process.stdin.isTTY)
-    throw new Error(`cannot prompt for confirmation without a terminal: use ${flag}`);
-  return ask(process.stdin, question);
+  if (canConfirm()) return ask(process.stdin, question);
+  const cause = process.stdin.isTTY ? 'while the variable CI is set' : 'without a terminal';
+  throw new Error(`cannot prompt for confirmation ${cause}: use ${flag}`);
 }
+
+/** Reports whether `confirm` prompts. */
+export const canConfirm = (): boolean => process.stdin.isTTY && !isCi();
+
+/** A pipeline can have a terminal, on which a prompt would wait until the job times out. */
+const isCi = () => !/^(|0|false)$/i.test(process.env.CI ?? '');
 
 /** Reports whether stderr is a terminal outside CI, without which `confirmOnTerminal` never asks. */
 export function isAttended(): boolean {
-  return process.stderr.isTTY && /^(|0|false)$/i.test(process.env.CI ?? '');
+  return process.stderr.isTTY && !isCi();
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   postgresMajorOf,
 } from './database-kinds.ts';
 import { replacesTasks } from './differences.ts';
-import { absentFrom, type Transition, updatesOf } from './facts.ts';
+import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { isPersistent, placeAt, placesOf } from './places.ts';
 import { isJob, type ServiceView } from './service-view.ts';
@@ -20,7 +20,7 @@ export function startsServer(service: ServiceView): boolean {
 }
 
 /** Names each database without a volume for its data that a release creates, or whose tasks it can replace. */
-export function databaseFindings(transition: Transition): Finding[] {
+export function databaseFindings(transition: Transition, { stopped = [] }: Facts): Finding[] {
   const changed = [
     ...absentFrom(transition.after, transition.before).map((after) => ({
       before: undefined,
@@ -32,15 +32,23 @@ export function databaseFindings(transition: Transition): Finding[] {
     const { name: service, image } = after;
     const major = outdatedMountVersion(after);
     if (major !== undefined) return [{ code: 'postgres-mount-outdated', service, major }];
+    const isRunning = before !== undefined && !stopped.includes(service);
     if (lacksVolume(after)) {
-      const isEmptied = before !== undefined && lacksVolume(before);
+      const isEmptied = isRunning && lacksVolume(before);
       return [{ code: isEmptied ? 'database-emptied' : 'database-without-volume', service, image }];
     }
     const old = before && settingOutsideVolumes(before);
     const setting = old ?? settingOutsideVolumes(after);
     return setting === undefined
       ? []
-      : [{ code: 'database-outside-volume', service, setting, isEmptied: old !== undefined }];
+      : [
+          {
+            code: 'database-outside-volume',
+            service,
+            setting,
+            isEmptied: isRunning && old !== undefined,
+          },
+        ];
   });
 }
 

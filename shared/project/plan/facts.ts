@@ -32,7 +32,12 @@ export type WrittenFiles = Readonly<{
 /** A check of the plan that has no result, so that the findings which it could have caused are missing. */
 export type UncheckedFact = Readonly<
   { service: string; reason: string } & (
-    | { check: 'written-files' | 'secret-files' | 'newer-image' }
+    | {
+        check: 'written-files';
+        /** Set if the user can neither complete the search nor save the files, for example because their node is down. */
+        isUnavoidable?: true;
+      }
+    | { check: 'secret-files' | 'newer-image' }
     | { check: 'image-volumes' | 'next-image-volumes' }
     | { check: 'bind-conflicts'; source: string }
   )

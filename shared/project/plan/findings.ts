@@ -85,8 +85,8 @@ type Fields = {
   'copies-left': OfService & { perNode: readonly Storage[] };
   /** A new service has an empty volume where a similar service, which is no longer in the files, has data. */
   'service-renamed': Replaced & { former: string; from: Storage };
-  /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. */
-  'path-covered': AtPath & { to: Storage };
+  /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. `deletesData` is set if the tasks are known to have data there. */
+  'path-covered': AtPath & { to: Storage; deletesData?: true };
   'anonymous-volume-dropped': AtPath;
   'driver-ignored': OfService & { volume: string };
   /** The tasks can move to other nodes, and their data does not follow. */
@@ -201,7 +201,7 @@ export type Finding<Code extends FindingCode = FindingCode> = {
   [C in Code]: Readonly<{ code: C } & Fields[C]>;
 }[Code];
 
-const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
+const CLASSES = {
   'data-replaced': 'destructive',
   'data-deleted': 'destructive',
   'copy-replaced': 'destructive',
@@ -254,7 +254,12 @@ const CLASSES: Readonly<Record<FindingCode, ChangeClass>> = {
   'service-left-over': 'ordinary',
   'image-held': 'ordinary',
   'database-without-volume': 'ordinary',
-};
+} as const satisfies Record<FindingCode, ChangeClass>;
+
+/** The codes of the class `surprising`. */
+export type WarningCode = {
+  [Code in FindingCode]: (typeof CLASSES)[Code] extends 'surprising' ? Code : never;
+}[FindingCode];
 
 export const classOf = ({ code }: Finding): ChangeClass => CLASSES[code];
 

@@ -31,7 +31,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...overwrittenChanges(transition, facts),
     ...(facts.unchecked ?? []).map((fact): Finding => ({ code: 'unchecked', ...fact })),
     ...ordinary,
-    ...databaseFindings(transition),
+    ...databaseFindings(transition, facts),
     ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),
     ...(facts.leftOver ?? []).map((service): Finding => {
       const profile = facts.inactiveProfiles?.get(service);

@@ -1,28 +1,88 @@
-// Decides which warnings are worth a question. A user who is asked about every deployment stops reading.
+// Decides which warnings are worth a question, and which of those stop a command that nobody watches. A user who is
+// asked about every deployment stops reading, and a pipeline that is stopped without cause gets `--yes`.
 
-import { classOf, type Finding } from './findings.ts';
+import { classOf, type Finding, type WarningCode } from './findings.ts';
 
-/** Returns the warnings with evidence that the release loses or exposes something. */
-export function questionsOf(findings: readonly Finding[]): Finding[] {
-  return findings.filter((finding) => classOf(finding) === 'surprising' && hasEvidence(finding));
+/**
+ * - `note` is only shown.
+ * - `question` needs a confirmation if a user is present.
+ * - `deletion` and `exposure` always need one. Without a user, the answer is no.
+ */
+export type Concern = 'note' | 'question' | 'deletion' | 'exposure';
+
+const CONCERNS: {
+  readonly [Code in WarningCode]: Concern | ((finding: Finding<Code>) => Concern);
+} = {
+  'files-deleted': 'deletion',
+  'anonymous-volume-dropped': 'deletion',
+  'database-emptied': 'deletion',
+  // Redis overwrites the snapshot that it has ignored.
+  'snapshot-ignored': 'deletion',
+  'database-outside-volume': ({ isEmptied }) => (isEmptied ? 'deletion' : 'note'),
+  'path-covered': ({ deletesData }) => (deletesData ? 'deletion' : 'question'),
+  // A search that has failed does not show that there are no files.
+  unchecked: (fact) => {
+    if (fact.check !== 'written-files') return 'note';
+    return fact.isUnavoidable ? 'note' : 'deletion';
+  },
+  'port-published': 'exposure',
+
+  // The data stays in its volume.
+  'data-unmounted': 'question',
+  'data-left': 'question',
+  'data-not-remounted': 'question',
+  'data-stays-behind': 'question',
+  'copies-left': 'question',
+  'copies-given-up': 'question',
+  'separate-copies': 'question',
+  'service-renamed': 'question',
+  'database-relocated': 'question',
+  'database-renamed': 'question',
+  'replication-ended': 'question',
+  'original-in-use': 'question',
+  'driver-ignored': 'question',
+  'fewer-replicas': ({ to, kept, perNode }) =>
+    to === 0 || kept.length + perNode.length > 0 ? 'question' : 'note',
+
+  'second-writer': 'question',
+  'image-with-data': ({ isDatabaseUpgrade }) => (isDatabaseUpgrade ? 'question' : 'note'),
+  'postgres-mount-outdated': 'question',
+  'secret-in-image': ({ isServed }) => (isServed ? 'question' : 'note'),
+  'host-dropped': 'question',
+  'variable-emptied': 'question',
+  'value-overridden': 'question',
+  'value-generated-for-data': 'question',
+  'change-overwritten': 'question',
+  'other-env-files': 'question',
+  'project-runs-elsewhere': 'question',
+
+  // The release is refused until the user has chosen a version with another flag.
+  'bind-conflict': 'note',
+  'bind-unshipped': 'note',
+  'initialization-skipped': 'note',
+};
+
+/** The fields that can differ between two plans of the same change, for example while a task keeps writing. */
+const MEASUREMENTS = new Set(['files', 'sizeBytes', 'isComplete', 'reason', 'reasons', 'nodes']);
+
+/** Returns undefined for a finding that is no warning. */
+export function concernOf(finding: Finding): Concern | undefined {
+  if (classOf(finding) !== 'surprising') return undefined;
+  const concern = CONCERNS[finding.code as WarningCode] as Concern | ((one: Finding) => Concern);
+  return typeof concern === 'function' ? concern(finding) : concern;
 }
 
-function hasEvidence(finding: Finding): boolean {
-  switch (finding.code) {
-    case 'image-with-data':
-      return finding.isDatabaseUpgrade === true;
-    case 'fewer-replicas':
-      return finding.to === 0 || finding.kept.length + finding.perNode.length > 0;
-    case 'database-outside-volume':
-      return finding.isEmptied;
-    case 'secret-in-image':
-      return finding.isServed;
-    case 'unchecked':
-    case 'bind-conflict':
-    case 'bind-unshipped':
-    case 'initialization-skipped':
-      return false;
-    default:
-      return true;
-  }
+/** Returns the warnings about which a user is asked. */
+export function questionsOf(findings: readonly Finding[]): Finding[] {
+  return findings.filter((finding) => (concernOf(finding) ?? 'note') !== 'note');
+}
+
+/** Returns the questions that stop a command if nobody can answer them. */
+export function blockersOf(findings: readonly Finding[]): Finding[] {
+  return findings.filter((one) => concernOf(one) === 'deletion' || concernOf(one) === 'exposure');
+}
+
+/** Returns a string that is equal for two findings if an answer to one also applies to the other. */
+export function identityOf(finding: Finding): string {
+  return JSON.stringify(finding, (name, value) => (MEASUREMENTS.has(name) ? undefined : value));
 }

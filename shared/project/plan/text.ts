@@ -19,6 +19,7 @@ import {
   type Storage,
   type Unreplicated,
 } from './findings.ts';
+import { blockersOf, concernOf } from './questions.ts';
 import { imageText, storageText } from './terms.ts';
 
 export type PlanHeading = Readonly<{
@@ -316,6 +317,18 @@ export function refusalText(
     ...copyRefusals.map((refusal) => `With --keep-data: ${refusal}`),
     'To apply the plan as it is, add --allow-destructive.',
   ].join('\n');
+}
+
+/** Returns why a plan is not applied without a confirmation, or undefined if it can be. */
+export function unconfirmedText(findings: readonly Finding[]): string | undefined {
+  const effects = new Set(
+    blockersOf(findings).map((one) => {
+      if (one.code === 'unchecked') return 'can delete files that could not be checked';
+      return concernOf(one) === 'exposure' ? 'exposes a sensitive port' : 'deletes data';
+    }),
+  );
+  if (effects.size === 0) return undefined;
+  return `this ${[...effects].join(' and ')}, and there is no terminal to ask on.\nTo accept that, add --yes.`;
 }
 
 /** Returns how to avoid the loss that a destructive finding describes. Without `canCopy`, the remedy omits `--keep-data`. */

@@ -53,7 +53,7 @@ export async function readContainerFacts(
         (await searches.serviceFiles(await api.get<TaskJson[]>(tasksPath(service))));
       if (isStopped) stopped.push(service);
       writtenFiles.set(service, found);
-      const facts = gaps.map((reason) => ({ service, check: 'written-files', reason }) as const);
+      const facts = gaps.map((gap) => ({ service, check: 'written-files', ...gap }) as const);
       if (!gainsVolume.includes(service)) return facts;
       const declared = await lookups.volumes(image);
       if ('problem' in declared)

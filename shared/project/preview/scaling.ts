@@ -5,20 +5,36 @@ import type { Facts, Transition } from '../plan/facts.ts';
 import type { Finding } from '../plan/findings.ts';
 import { viewOfJson } from '../plan/json-view.ts';
 import { planChanges, storageInQuestion } from '../plan/plan.ts';
+import { replacedServices, withAnonymousVolumes } from '../plan/written-files.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { clusterFeatures } from '../steps/check-steps.ts';
 import { checkRelease } from '../steps/release.ts';
 import type { Step } from '../steps/steps.ts';
+import { readContainerFacts } from './read-facts.ts';
 
 /** A running service, and the mode with its new count. */
 export type Scaling = Readonly<{ spec: ServiceSpecJson; mode: ServiceSpecJson['Mode'] }>;
 
 export function scalingFindings(scalings: readonly Scaling[], facts: Facts): Finding[] {
-  return planChanges(transitionOf(scalings), facts);
+  const transition = transitionOf(scalings);
+  // The dashboard uses the facts of zero replicas for every count.
+  const stopped = replacedServices(transition).map(({ name }) => name);
+  const unchecked = (facts.unchecked ?? []).filter(({ service }) => stopped.includes(service));
+  const findings = planChanges(transition, { ...facts, unchecked });
+  return withAnonymousVolumes(findings, transition, facts);
 }
 
-/** Asks the managers which volumes hold data. Sends no request unless the plan names a volume of a stack's service. */
+/** Reads which volumes hold data, and what the tasks of a service that is scaled to zero have written. */
 export async function scalingFacts(api: ClusterApi, scalings: readonly Scaling[]): Promise<Facts> {
+  const [ofContainers, ofStorage] = await Promise.all([
+    readContainerFacts(api, transitionOf(scalings)),
+    storageFacts(api, scalings),
+  ]);
+  return { ...ofContainers, ...ofStorage };
+}
+
+/** Sends no request unless the plan names a volume of a stack's service. */
+async function storageFacts(api: ClusterApi, scalings: readonly Scaling[]): Promise<Facts> {
   const stackOf = ({ spec }: Scaling) => spec.Labels?.[STACK_LABEL] ?? '';
   const open = scalings.filter(
     (one) => stackOf(one) !== '' && storageInQuestion(transitionOf([one])).length > 0,

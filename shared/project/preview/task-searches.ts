@@ -1,9 +1,9 @@
 // Has the nodes search the files of tasks.
 
 import { Limiter } from '../../async/limiter.ts';
-import { type Checked, TIMED_OUT, unchecked } from '../../checked.ts';
+import { type Checked, TIMED_OUT, UNSUPPORTED, unchecked } from '../../checked.ts';
 import type { HiddenFilesJson } from '../../docker/api/image-files.ts';
-import type { TaskJson } from '../../docker/api/swarm.ts';
+import type { NodeJson, TaskJson } from '../../docker/api/swarm.ts';
 import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
 import { dataVolumesOf, writtenFilesPath } from '../../model/container/written-files.ts';
 import type { WrittenFiles } from '../plan/facts.ts';
@@ -13,13 +13,16 @@ import type { ClusterApi } from '../steps/apply.ts';
 const MAX_SEARCHED_TASKS = 100;
 /** A browser has six connections to a server, and a request that waits for one would use up its time. */
 const CONCURRENT_SEARCHES = 6;
-/** How long one search can take, from its own start. */
-const SEARCH_MS = 5_000;
+/** How long one search can take, from its own start. A node ends its part after 5 s. */
+const SEARCH_MS = 8_000;
 
-/** The files that a service's tasks have written outside their mounts. `gaps` lists the reasons why the search may have missed some. */
+/** A reason why a search may have missed files. `isUnavoidable` is as in `UncheckedFact`. */
+type Gap = Readonly<{ reason: string; isUnavoidable?: true }>;
+
+/** The files that a service's tasks have written outside their mounts. */
 export type ServiceFiles = Readonly<{
   found: WrittenFiles;
-  gaps: readonly string[];
+  gaps: readonly Gap[];
   /** Whether the service has tasks, and none of them runs. */
   isStopped: boolean;
 }>;
@@ -32,6 +35,7 @@ export class TaskSearches {
   readonly #api: Pick<ClusterApi, 'tryGet'>;
   readonly #limiter = new Limiter(CONCURRENT_SEARCHES);
   readonly #silentNodes = new Set<string | undefined>();
+  #nodes: Promise<Checked<NodeJson[]>> | undefined;
 
   constructor(api: Pick<ClusterApi, 'tryGet'>) {
     this.#api = api;
@@ -57,9 +61,16 @@ export class TaskSearches {
       }),
     );
     const reports = results.flatMap((one) => (one.kind === 'checked' ? one.value : []));
-    const gaps = new Set(results.flatMap((one) => (one.kind === 'checked' ? [] : one.reason)));
-    if (reports.some(({ Complete }) => !Complete)) gaps.add('a task has changed too many files');
-    if (ready.length > results.length) gaps.add(`only ${results.length} tasks were searched`);
+    const gaps: Gap[] = [];
+    for (const [at, result] of results.entries()) {
+      if (result.kind === 'checked') continue;
+      const isUnavoidable = result === UNSUPPORTED || (await this.#isDown(ready[at]?.NodeID));
+      gaps.push({ reason: result.reason, ...(isUnavoidable && { isUnavoidable }) });
+    }
+    if (reports.some(({ Complete }) => !Complete))
+      gaps.push({ reason: 'a task has changed too many files' });
+    if (ready.length > results.length)
+      gaps.push({ reason: `only ${results.length} tasks were searched`, isUnavoidable: true });
     const byPath = Map.groupBy(
       reports.flatMap(({ Directories }) => Directories),
       ({ Path }) => Path,
@@ -71,14 +82,21 @@ export class TaskSearches {
         sizeBytes: all.reduce((sum, { SizeBytes }) => sum + SizeBytes, 0),
       })),
       volumes: reports.flatMap(dataVolumesOf),
-      isComplete: gaps.size === 0 && ready.length === tasks.length,
+      isComplete: gaps.length === 0 && ready.length === tasks.length,
     };
-    return { found, gaps: [...gaps] };
+    return { found, gaps: [...new Map(gaps.map((gap) => [JSON.stringify(gap), gap])).values()] };
   }
 
   /** Returns the files of a task's image that its mounts hide. */
   hiddenFiles(task: TaskJson): Promise<Checked<HiddenFilesJson>> {
     return this.#search(task, (id) => `/containers/${id}/hidden-files`);
+  }
+
+  async #isDown(nodeId: string | undefined): Promise<boolean> {
+    this.#nodes ??= this.#api.tryGet('/nodes', AbortSignal.timeout(SEARCH_MS));
+    const nodes = await this.#nodes;
+    const node = nodes.kind === 'checked' && nodes.value.find(({ ID }) => ID === nodeId);
+    return node ? node.Status.State !== 'ready' : false;
   }
 
   #search<T>({ NodeID, Status }: TaskJson, pathOf: (id: string) => string): Promise<Checked<T>> {

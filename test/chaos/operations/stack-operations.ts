@@ -104,7 +104,9 @@ export class StackOperations {
       .filter(({ State }) => State === 'deployed');
     if (earlier.length === 0) throw new Refusal('there is no earlier release');
     const target = random.pick(earlier.slice(0, 4));
-    await this.#context.admin.shoal(`stack rollback --to ${target.Number} ${TIMEOUT} ${STACK}`);
+    await this.#context.admin.shoal(
+      `stack rollback --yes --to ${target.Number} ${TIMEOUT} ${STACK}`,
+    );
     await this.#verifyRunning(versionsOfSpecs(target.Services.flatMap(({ Spec }) => Spec ?? [])));
     return `to release ${target.Number}`;
   }
@@ -174,7 +176,7 @@ export class StackOperations {
     writeFileSync(`${directory}/compose.yaml`, composeFile(file));
     return admin.run(
       'shoal',
-      `stack deploy --resolve-image never ${TIMEOUT} ${flags} ${STACK}`,
+      `stack deploy --yes --resolve-image never ${TIMEOUT} ${flags} ${STACK}`,
       host,
     );
   }

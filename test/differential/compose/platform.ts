@@ -95,7 +95,8 @@ export function shoalPlatform(cluster: TestCluster, { env, timeoutS }: Client) {
     prepare: (project) => createExternal(project, engines, 'overlay'),
     up(project) {
       const timeout = ['--timeout', `${timeoutS}s`];
-      return stack(project, 'deploy', ...timeout, ...selectionFlags(project, '-c'));
+      // Compose publishes a database's port and deletes written files without a question.
+      return stack(project, 'deploy', '--yes', ...timeout, ...selectionFlags(project, '-c'));
     },
     down: (project) => stack(project, 'rm'),
     running: ({ name }) =>

@@ -69,7 +69,7 @@ export async function deployShop({ all, work }: Scenario): Promise<void> {
   };
   const file = join(work, 'compose.yaml');
   await writeFile(file, JSON.stringify({ services, volumes: { data: {} } }));
-  await shoal('stack', 'deploy', '-c', file, 'shop');
+  await shoal('stack', 'deploy', '--yes', '-c', file, 'shop');
 }
 
 /** Runs `action` while client.ts sends requests and commits, and checks that no acknowledged commit is lost. */

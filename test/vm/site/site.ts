@@ -116,7 +116,7 @@ export class Site {
       await mkdir(join(this.#directory, path), { recursive: true });
     await writeFile(join(this.#directory, 'site/cgi-bin/upload'), UPLOAD_SCRIPT, { mode: 0o755 });
     await writeFile(join(this.#directory, 'compose.yaml'), lines + FILE);
-    return this.shoal('deploy', '-f', '/mnt/compose.yaml', '--timeout', '25m');
+    return this.shoal('deploy', '--yes', '-f', '/mnt/compose.yaml', '--timeout', '25m');
   }
 
   /** Starts a guest that has Shoal and sshd, and is in no cluster. Returns its SSH address. */

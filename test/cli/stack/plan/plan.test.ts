@@ -5,6 +5,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import test from 'ava';
+import { until } from '../../../e2e/support/cluster.ts';
 import { CLI } from '../../../support/cli.ts';
 import { type Docker, EngineHost } from '../../../support/engine-host.ts';
 
@@ -159,7 +160,7 @@ test.serial('a rotated secret does not return, also after a later version', asyn
   t.like(await deploy(), { code: 0 });
 });
 
-test.serial('a script gets the warnings and the files, and no other exit code', async (t) => {
+test.serial('a script is stopped by an exposed port, and by no other warning', async (t) => {
   const { cwd, write, deploy, diff } = await project('site');
   await write('compose.yaml', `services: {web: {image: web, environment: {KEY: "$KEY"}, ${FAST}}}`);
   await write('.env', 'KEY=hunter2');
@@ -177,7 +178,11 @@ test.serial('a script gets the warnings and the files, and no other exit code', 
 
   await rm(join(cwd, '.env'));
   await write('compose.override.yaml', 'services: {web: {ports: ["5432:5432"]}}');
-  const deployed = await deploy();
+  const before = objects();
+  const stopped = await deploy('--allow-destructive');
+  t.deepEqual([stopped.code, objects()], [1, before]);
+  t.regex(stopped.stderr, /exposes a sensitive port.*\n.*--yes\.\nNothing was changed/);
+  const deployed = await deploy('--yes');
   t.is(deployed.code, 0);
   for (const line of [
     /from compose.yaml, compose.override.yaml$/m,
@@ -185,6 +190,108 @@ test.serial('a script gets the warnings and the files, and no other exit code', 
     /^Warning: .* KEY .* empty$/m,
   ])
     t.regex(deployed.stderr, line);
+  t.like(await deploy(), { code: 0 });
+  await write('.env', 'KEY=hunter2');
+  const later = await deploy();
+  t.is(later.code, 0, later.stderr);
+  t.regex(later.stderr, /^Update site_web: variable KEY/m);
+});
+
+const NO_FILES = { Directories: [], Volumes: [], Complete: true };
+const UPLOADS = { ...NO_FILES, Directories: [{ Path: '/uploads', Files: 1, SizeBytes: 3 }] };
+
+test.serial(
+  'without a terminal, each command that deletes written files needs a flag',
+  async (t) => {
+    const { write, shoal, deploy } = await project('files');
+    t.teardown(() => Object.assign(host.files, { search: () => NO_FILES }));
+    const file = (image: string) =>
+      write(
+        'compose.yaml',
+        `services: {web: {image: ${image}, secrets: [key], ${FAST}}}
+secrets: {key: {file: key}}`,
+      );
+    await write('key', 'first');
+    await write('next', 'second');
+    for (const image of ['web:1', 'web:2']) {
+      await file(image);
+      await deploy();
+    }
+    host.files.search = () => UPLOADS;
+    t.like(await deploy(), { code: 0 }, 'an unchanged stack');
+    await file('web:3');
+    const deployment = ['stack', 'deploy', ...OPTIONS, 'files'].join(' ');
+    const before = objects();
+    for (const command of [
+      deployment,
+      'stack rollback files',
+      'restart --stack files',
+      'secret rotate files_key next',
+      'service update files_web --image web:3',
+      'service rollback files_web',
+      'scale files_web=0',
+    ]) {
+      const { code, stderr } = await shoal(...command.split(' '));
+      t.deepEqual([code, objects()], [1, before], command);
+      t.regex(stderr, /files_web has written .* \/uploads .*deletes data.*--yes/s, command);
+    }
+    for (const [search, message] of [
+      [() => ({ ...NO_FILES, Complete: false }), /too many files.*could not be checked.*--yes/s],
+      [() => JSON.parse('') as never, /cannot check .*could not be checked.*--yes/s],
+    ] as const) {
+      host.files.search = search;
+      t.regex((await deploy()).stderr, message);
+    }
+    host.files.search = () => ({ ...NO_FILES, Volumes: ['/data'] });
+    t.regex((await shoal('restart', 'files_web')).stderr, /anonymous volume \/data .*--yes/s);
+    t.deepEqual(objects(), before);
+    host.files.search = () => UPLOADS;
+    t.like(await deploy('--allow-destructive'), { code: 0 });
+    t.like(await shoal('restart', '--yes', 'files_web'), { code: 0 });
+    t.like(await shoal('secret', 'rotate', '--yes', 'files_key', 'next'), { code: 0 });
+  },
+);
+
+test.serial('the old tasks are searched during a build, and before its end', async (t) => {
+  const { write, deploy } = await project('early');
+  const { work } = host.builder;
+  t.teardown(() => Object.assign(host.builder, { work }));
+  t.teardown(() => Object.assign(host.files, { search: () => NO_FILES }));
+  await write('compose.yaml', `services: {web: {image: web, ${FAST}}}`);
+  await deploy();
+  await write('compose.yaml', `services: {web: {build: ., ${FAST}}}`);
+  await write('Dockerfile', 'FROM scratch\nCOPY compose.yaml /');
+  let isSearched = false;
+  host.files.search = () => {
+    isSearched = true;
+    return NO_FILES;
+  };
+  host.builder.work = async (_, onEvent) => {
+    const instruction = { number: 1, count: 1, text: 'FROM scratch' };
+    onEvent({
+      kind: 'vertex',
+      vertex: { id: 'a', inputs: [], name: '', startedMs: 1, instruction },
+    });
+    await until('the search', async () => isSearched);
+    throw new Error('the search has begun');
+  };
+  t.regex((await deploy()).stderr, /the search has begun/);
+});
+
+test.serial("the managers' warnings are printed once, before the question", async (t) => {
+  const { write, deploy } = await project('warned');
+  const file = (port: number) => `services:
+  web:
+    image: web
+    ports: ["8010:${port}"]
+    volumes: [rows:/data]
+    deploy: {update_config: {monitor: 1ms, order: start-first}}
+volumes: {rows: {}}`;
+  await write('compose.yaml', file(5432));
+  const warnings = ({ stderr }: Docker) => stderr.match(/instead of start-first/g)?.length;
+  const stopped = await deploy();
+  t.deepEqual([stopped.code, warnings(stopped)], [1, 1], stopped.stderr);
+  t.is(warnings(await deploy('--yes')), 1);
 });
 
 test.serial(
@@ -196,13 +303,15 @@ test.serial(
     await publish(8001);
     const before = objects();
     t.like(await onTerminal('DEPLOY', 'n'), { code: 1 });
+    for (const command of ['CI=true DEPLOY', 'DEPLOY </dev/null'])
+      t.like(await onTerminal(command, 'y'), { code: 1 });
     t.deepEqual(objects(), before);
     for (const [port, command, asks] of [
       [8001, 'DEPLOY', true],
       [8001, 'DEPLOY', false],
       [8002, 'cat compose.yaml | DEPLOY -c -', true],
       [8003, 'DEPLOY --yes', false],
-      [8004, 'CI=true DEPLOY', false],
+      [8004, 'CI=true DEPLOY --yes', false],
     ] as const) {
       await publish(port);
       const { code, stdout } = await onTerminal(command, 'y');

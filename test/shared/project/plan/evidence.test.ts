@@ -2,14 +2,14 @@ import test from 'ava';
 import { checked, unchecked } from '../../../../shared/checked.ts';
 import type { HiddenFilesJson } from '../../../../shared/docker/api/image-files.ts';
 import type { Facts } from '../../../../shared/project/plan/facts.ts';
-import { ofClass } from '../../../../shared/project/plan/findings.ts';
+import { type Finding, ofClass } from '../../../../shared/project/plan/findings.ts';
 import {
   hiddenDirectoryHints,
   staleVolumeWarnings,
 } from '../../../../shared/project/plan/hidden-files.ts';
 import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
 import { planChanges } from '../../../../shared/project/plan/plan.ts';
-import { questionsOf } from '../../../../shared/project/plan/questions.ts';
+import { blockersOf, questionsOf } from '../../../../shared/project/plan/questions.ts';
 import { findingText } from '../../../../shared/project/plan/text.ts';
 import {
   type FactReader,
@@ -34,6 +34,7 @@ const PG = { image: 'postgres:17.1', volumes: ['a:/var/lib/postgresql/data'] };
 const PG18 = { image: 'postgres:18', volumes: ['a:/var/lib/postgresql'] };
 const MARIADB = { image: 'mariadb:11.4', volumes: ['a:/var/lib/mysql'] };
 const REDIS = { image: 'redis:7', volumes: ['a:/data'] };
+const REDIS8 = { ...REDIS, image: 'redis:8' };
 const RABBIT = { image: 'rabbitmq:4', volumes: ['a:/var/lib/rabbitmq'] };
 const APP = { image: 'app:1.4' };
 const UPLOADS = { ...APP, volumes: ['a:/app/uploads'] };
@@ -63,7 +64,7 @@ const written = (isComplete: boolean, ...paths: string[]): Facts => ({
   ]),
 });
 
-// A question mark follows the codes that cause a question.
+// A question mark follows the codes that cause a question, and an exclamation mark those that also stop a script.
 // biome-ignore format: one case on each line
 const CASES: readonly [title: string, before: object, after: object, expected: string, facts?: Facts][] = [
   ['another PGDATA', PG, env(PG, { PGDATA: '/var/lib/postgresql/data/hunter' }), 'database-relocated?'],
@@ -71,7 +72,7 @@ const CASES: readonly [title: string, before: object, after: object, expected: s
   ['the default PGDATA', PG, env(PG, { PGDATA: '/var/lib/postgresql/data/' }), ''],
   ['the default PGDATA of version 18', PG18, env(PG18, { PGDATA: '/var/lib/postgresql/18/docker' }), ''],
   ['another PGDATA for a missing volume', PG, env(PG, { PGDATA: '/var/lib/postgresql/data/x' }), '', { storage: new Map([['shop_a', 'missing']]) }],
-  ['an update with PGDATA outside the volume', env(PG, { PGDATA: '/hunter' }), env(PG, { PGDATA: '/hunter', TZ: 'UTC' }), 'database-outside-volume?', written(true, '/hunter')],
+  ['an update with PGDATA outside the volume', env(PG, { PGDATA: '/hunter' }), env(PG, { PGDATA: '/hunter', TZ: 'UTC' }), 'database-outside-volume!', written(true, '/hunter')],
   ['another --datadir', MARIADB, { ...MARIADB, command: '--datadir=/var/lib/mysql/new' }, 'database-relocated?'],
   ['another password', env(PG, { POSTGRES_PASSWORD: 'a' }), env(PG, { POSTGRES_PASSWORD: 'hunter' }), 'initialization-skipped'],
   ['another password in a secret', password('one'), password('two'), 'initialization-skipped'],
@@ -82,7 +83,7 @@ const CASES: readonly [title: string, before: object, after: object, expected: s
   ['the password of a client', env(UPLOADS, { POSTGRES_PASSWORD: 'a' }), env(UPLOADS, { POSTGRES_PASSWORD: 'b' }), ''],
   ['another init script', script('one'), script('two'), 'initialization-skipped'],
   ['a removed init script', script('one'), PG, ''],
-  ['appendonly', REDIS, { ...REDIS, command: 'sh -c "redis-server --appendonly yes"' }, 'snapshot-ignored?'],
+  ['appendonly', REDIS, { ...REDIS, command: 'sh -c "redis-server --appendonly yes"' }, 'snapshot-ignored!'],
   ['the end of appendonly', { ...REDIS, command: '--appendonly yes' }, REDIS, ''],
   ['the end of appendonly without snapshots', { ...REDIS, command: '--appendonly yes --save ""' }, REDIS, 'database-relocated?'],
   ['a host name for RabbitMQ', RABBIT, { ...RABBIT, hostname: 'queue' }, 'database-renamed?'],
@@ -96,16 +97,24 @@ const CASES: readonly [title: string, before: object, after: object, expected: s
   ['a new build with uploads', built('1'), built('b'), ''],
   ['a web port', APP, { ...APP, ports: ['81:3000'] }, ''],
   ['an unusual port', APP, { ...APP, ports: ['32400:32400', '53:53/udp'] }, ''],
-  ["a database's port in another image", APP, { ...APP, ports: ['81:1433'] }, 'port-published?'],
-  ['another port of a database', REDIS, { ...REDIS, ports: ['7000:7000'] }, 'port-published?'],
-  ['a web port that was private', { ...APP, ports: ['127.0.0.1:81:80'] }, { ...APP, ports: ['81:80'] }, 'port-published?'],
-  ['the port of a database', REDIS, { ...REDIS, ports: ['80:6379'] }, 'port-published?'],
+  ["a database's port in another image", APP, { ...APP, ports: ['81:1433'] }, 'port-published!'],
+  ['another port of a database', REDIS, { ...REDIS, ports: ['7000:7000'] }, 'port-published!'],
+  ['a web port that was private', { ...APP, ports: ['127.0.0.1:81:80'] }, { ...APP, ports: ['81:80'] }, 'port-published!'],
+  ['the port of a database', REDIS, { ...REDIS, ports: ['80:6379'] }, 'port-published!'],
   ['fewer replicas without data', { ...APP, scale: 3 }, APP, 'fewer-replicas'],
-  ['an update with written files', APP, env(APP, { A: 'a' }), 'files-deleted?', written(true, '/app/uploads')],
+  ['an update with written files', APP, env(APP, { A: 'a' }), 'files-deleted!', written(true, '/app/uploads')],
   ['scaling up with written files', APP, { ...APP, scale: 2 }, '', written(true, '/app/uploads')],
-  ['a volume for written files', APP, UPLOADS, 'path-covered?', written(true, '/app/uploads')],
+  ['a volume for written files', APP, UPLOADS, 'path-covered!', written(true, '/app/uploads')],
   ['a volume where nothing is written', APP, UPLOADS, '', written(true)],
   ['a volume after an incomplete search', APP, UPLOADS, 'path-covered?', written(false)],
+  ['a first volume for a database', { image: 'redis:8' }, REDIS8, 'path-covered!', written(true)],
+  ['a second volume for a database', PG, { ...PG, volumes: [...PG.volumes, 'b:/dumps'] }, 'path-covered?', written(true)],
+  ['an update of a database without a volume', { image: 'redis:8' }, env({ image: 'redis:8' }, { A: 'a' }), 'database-emptied!'],
+  ['the repair of a database without a volume', { image: 'redis:8' }, env({ image: 'redis:8' }, { A: 'a' }), '', { stopped: ['shop_db'] }],
+  ['a dropped anonymous volume', { ...APP, volumes: ['/data'] }, APP, 'anonymous-volume-dropped!', written(false)],
+  ['a dropped anonymous volume without files', { ...APP, volumes: ['/data'] }, APP, '', written(true)],
+  ['an update with an exposed port', { ...REDIS, ports: ['6379:6379'] }, env({ ...REDIS, ports: ['6379:6379'] }, { A: 'a' }), ''],
+  ['a volume that is no longer mounted', UPLOADS, APP, 'data-unmounted?'],
   ['the bind of a file', APP, { ...APP, volumes: ['/srv/app.conf:/etc/app.conf'] }, ''],
 ];
 
@@ -114,7 +123,10 @@ for (const [title, before, after, expected, facts] of CASES) {
     const findings = planChanges({ before: viewsOf(before), after: viewsOf(after) }, facts);
     const warnings = ofClass(findings, 'surprising');
     const asked = questionsOf(findings);
-    t.is(warnings.map((one) => one.code + (asked.includes(one) ? '?' : '')).join(), expected);
+    const blockers = blockersOf(findings);
+    const markOf = (one: Finding) =>
+      blockers.includes(one) ? '!' : asked.includes(one) ? '?' : '';
+    t.is(warnings.map((one) => one.code + markOf(one)).join(), expected);
     t.notRegex(JSON.stringify(findings), /hunter/);
   });
 }

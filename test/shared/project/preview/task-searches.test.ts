@@ -1,6 +1,12 @@
 import { setImmediate as tick } from 'node:timers/promises';
 import test from 'ava';
-import { type Checked, checked, TIMED_OUT, unchecked } from '../../../../shared/checked.ts';
+import {
+  type Checked,
+  checked,
+  TIMED_OUT,
+  UNSUPPORTED,
+  unchecked,
+} from '../../../../shared/checked.ts';
 import type { TaskJson } from '../../../../shared/docker/api/swarm.ts';
 import { TaskSearches } from '../../../../shared/project/preview/task-searches.ts';
 
@@ -16,6 +22,7 @@ const taskOn = (NodeID: string, State = 'running') =>
 function searchesWith(resultOf: (node: string) => Checked<unknown>) {
   const requests: { node: string; deadline: AbortSignal }[] = [];
   const tryGet = async (path: string, deadline: AbortSignal) => {
+    if (path === '/nodes') return checked([{ ID: 'lost', Status: { State: 'down' } }]);
     const node = path.split('/')[2] ?? '';
     requests.push({ node, deadline });
     await tick();
@@ -26,20 +33,40 @@ function searchesWith(resultOf: (node: string) => Checked<unknown>) {
 
 for (const [title, tasks, result, gaps, isComplete] of [
   ['a search without findings', [taskOn('h1')], checked(EMPTY), [], true],
-  ['a refusal', [taskOn('h1'), taskOn('h2')], unchecked('not allowed'), ['not allowed'], false],
+  [
+    'a refusal',
+    [taskOn('h1'), taskOn('h2')],
+    unchecked('not allowed'),
+    [{ reason: 'not allowed' }],
+    false,
+  ],
+  [
+    'a node that is down',
+    [taskOn('lost'), taskOn('h1')],
+    unchecked('no route'),
+    [{ reason: 'no route', isUnavoidable: true }, { reason: 'no route' }],
+    false,
+  ],
+  [
+    'a daemon without the search',
+    [taskOn('h1')],
+    UNSUPPORTED,
+    [{ reason: UNSUPPORTED.reason, isUnavoidable: true }],
+    false,
+  ],
   ['a task that is starting', [taskOn('h1', 'starting')], checked(EMPTY), [], false],
   [
     "a node's limit",
     [taskOn('h1')],
     checked({ ...EMPTY, Complete: false }),
-    ['a task has changed too many files'],
+    [{ reason: 'a task has changed too many files' }],
     false,
   ],
   [
     'too many replicas',
     Array.from({ length: 101 }, () => taskOn('h1')),
     checked(EMPTY),
-    ['only 100 tasks were searched'],
+    [{ reason: 'only 100 tasks were searched', isUnavoidable: true }],
     false,
   ],
 ] as const) {
@@ -57,7 +84,7 @@ test('each search of 200 services has its own deadline, and a silent node delays
   const results = await Promise.all(nodes.map((node) => searches.writtenFiles([taskOn(node)])));
   t.deepEqual(
     results.map(({ gaps }) => gaps),
-    nodes.map((node) => (node === 'h2' ? [TIMED_OUT.reason] : [])),
+    nodes.map((node) => (node === 'h2' ? [{ reason: TIMED_OUT.reason }] : [])),
   );
   t.is(new Set(requests.map(({ deadline }) => deadline)).size, requests.length);
   t.true(requests.filter(({ node }) => node === 'h2').length <= 6);

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { longRunning, restartRefusal } from '../../../cli/service/restart.ts';
-import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
+import { longRunning, restartRefusal } from '../../../../shared/model/service/restart.ts';
 
 const specOf = (Image: string, ForceUpdate = 0, fields: object = {}) => ({
   Name: 'web',

@@ -1,9 +1,17 @@
 // Decides which services a restart can include. A restart is a forced update.
-import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
-import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import type { ServiceJson } from '../../docker/api/swarm.ts';
+import { nextForceUpdate } from '../../json/integers.ts';
+import { expectedTasks } from './expected-tasks.ts';
 
 const UNFINISHED = ['updating', 'paused', 'rollback_started', 'rollback_paused'];
+
+/** Returns a spec that replaces all tasks or runs a job again, like `docker service update --force`. */
+export function withForceUpdate(spec: ServiceSpecJson): ServiceSpecJson {
+  const { TaskTemplate } = spec;
+  const ForceUpdate = nextForceUpdate(TaskTemplate.ForceUpdate);
+  return { ...spec, TaskTemplate: { ...TaskTemplate, ForceUpdate } };
+}
 
 function isJobService({ Spec }: ServiceJson): boolean {
   return (Spec.Mode.ReplicatedJob ?? Spec.Mode.GlobalJob) !== undefined;
