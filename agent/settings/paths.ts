@@ -55,6 +55,7 @@ export function hostPaths(
     drbdHandler: run('drbd-handler'),
     csiRun: run('csi'),
     keptContextsMarker: run('kept-contexts-valid'),
+    lastContact: run('last-contact'),
     localDnsKeeper: run('local-dns.pid'),
     managerPidFile: run('manager.pid'),
     managerSocket: run('manager.sock'),

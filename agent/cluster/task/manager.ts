@@ -25,7 +25,7 @@ import { type Assigned, AssignmentSet, viewUpdateOf } from './assignment-set.ts'
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
-import { PartitionGuard } from './partition-guard.ts';
+import { type ContactFile, PartitionGuard } from './partition-guard.ts';
 import {
   fixedHostPorts,
   formerListeners,
@@ -57,6 +57,8 @@ export type TaskManagerDeps = Readonly<
     /** The HTTP proxy, whose applied revision includes that of the data plane. */
     proxy?: AppliedRevisions & { assignments(message: Assignments, assigned: Assigned): void };
     file: AssignmentFile;
+    /** If omitted, the time without managers counts from the start of this process. */
+    contactFile?: ContactFile;
     clock: Clock;
     log: Log;
   }
@@ -108,7 +110,7 @@ export class TaskManager {
     );
     this.#loadBalancerSync = new LoadBalancerSync(deps.proxy ?? deps.dataPlane, deps.clock);
     const tasks = () => [...this.#runners.values()].map(({ task }) => task);
-    this.#guard = new PartitionGuard(deps.clock, tasks, (task, afterMs) => {
+    this.#guard = new PartitionGuard(deps, tasks, (task, afterMs) => {
       const facts = { task: task.id, service: task.serviceName, afterMs };
       deps.log.warn(
         'task stopped: the node was disconnected from the managers for longer than the service allows',
@@ -156,7 +158,7 @@ export class TaskManager {
     }
     await adopted;
     for (const task of kept) this.#add(task);
-    this.#guard.check();
+    this.#guard.resume();
   }
 
   /** Records that the managers confirmed this host as alive at the given monotonic time. */
@@ -436,5 +438,5 @@ export class TaskManager {
 
 function isOnDataPlane({ state, config }: Container): boolean {
   if (config.networkOwnerId !== undefined) return false;
-  return ['running', 'created'].includes(state.status) && !hasOnlyNodeLocalNetworks(config);
+  return !['exited', 'dead'].includes(state.status) && !hasOnlyNodeLocalNetworks(config);
 }

@@ -1,4 +1,5 @@
 import { aborted } from '../../../shared/async/abort.ts';
+import { sleepOrAbort } from '../../../shared/clock.ts';
 import { type ErrorCode, isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
@@ -47,6 +48,7 @@ const TEMPORARY: readonly ErrorCode[] = [
   'unknown-outcome',
   'cancelled',
 ];
+const UNKNOWN_STATE_POLL_MS = 250;
 const AWAITS_PORT = 'waiting for an earlier task to release its port';
 
 /**
@@ -57,7 +59,6 @@ const AWAITS_PORT = 'waiting for an earlier task to release its port';
  */
 export class TaskRunner {
   readonly #deps: RunnerDeps;
-  readonly #existing: Container | undefined;
   readonly #container: TaskContainer;
   readonly #drain: Drain;
   readonly #stop = new AbortController();
@@ -65,6 +66,7 @@ export class TaskRunner {
   readonly #released = Promise.withResolvers<void>();
   #state: RunnerState = { phase: 'assigned' };
   #task: Task;
+  #existing: Container | undefined;
   #process: TaskProcess | undefined;
   #isRestart = false;
   #lastReport:
@@ -161,6 +163,14 @@ export class TaskRunner {
   }
 
   async #run(): Promise<void> {
+    // The runtime lists a container whose shim has not responded as running, without a process ID. The ports of such a
+    // task would appear closed, so the task keeps its last status until the state is known.
+    while (this.#existing?.state.status === 'running' && this.#existing.state.pid === 0) {
+      await sleepOrAbort(this.#deps.clock, UNKNOWN_STATE_POLL_MS, this.#stop.signal);
+      const current = await this.#deps.runtime.get(this.#existing.config.id);
+      this.#existing = current ?? this.#existing;
+      if (current === undefined || this.#stop.signal.aborted) break;
+    }
     while (this.#state.phase !== 'removed') {
       const state = this.#state;
       const result =

@@ -7,6 +7,7 @@ import { NETWORK_OF_LABEL } from '../../../shared/labels/names.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
+import { isUp } from '../../containers/standalone/container-status.ts';
 
 /** A task on this node whose process has started. */
 export type StartedTask = Readonly<{ task: Task; containerId: string }>;
@@ -41,7 +42,7 @@ export async function findNetworkOwner(
         Number(b.slot === slot) - Number(a.slot === slot) || b.specVersion - a.specVersion,
     );
   const owner = best && (await deps.runtime.get(best.containerId));
-  if (owner?.state.status !== 'running') {
+  if (owner === undefined || !isUp(owner)) {
     throw new ShoalError('unavailable', `no task of ${service} is running on this node`);
   }
   if (owner.config.network.mode === 'none') {

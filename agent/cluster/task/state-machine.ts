@@ -134,7 +134,8 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
       if (event.kind !== 'inspected') break;
       const { container, isTerminal } = event;
       // After a long outage, the managers may regard a task as terminal while it still runs here. It must be stopped.
-      if (isTerminal && container?.status !== 'running') return transitionTo({ phase: 'retained' });
+      const hasProcess = container?.status === 'running' || container?.status === 'paused';
+      if (isTerminal && !hasProcess) return transitionTo({ phase: 'retained' });
       if (container?.status === 'created') return transitionTo({ phase: 'reattaching' });
       if (container)
         return transitionTo({ phase: 'running', pid: container.pid, isReported: false });

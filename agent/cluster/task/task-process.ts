@@ -23,6 +23,7 @@ import { type Outcome, stopContainer } from '../../containers/common/stop-contai
 import { withImageHealthcheck } from '../../containers/runtime/spec/image-defaults.ts';
 import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
 import type { Images } from '../../image/types.ts';
+import type { DataPlane } from '../../network/model/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
 import { type Evidence, type FailedProbe, withProbe } from './health-diagnosis.ts';
@@ -38,6 +39,7 @@ import type { Killed, Progress, Result } from './state-machine.ts';
 
 export type TaskProcessDeps = Readonly<{
   runtime: Runtime;
+  dataPlane: Pick<DataPlane, 'untilBroken'>;
   images: Images;
   health: HealthStore;
   portReader: (pid: number) => ReadPorts;
@@ -287,7 +289,7 @@ export class TaskProcess {
             if (isFirst) this.#onFirstHealthy();
             if (isFirst) await readiness?.watch();
             await portWatch.check();
-            onProgress({ kind: 'healthy' });
+            if (!failed.signal.aborted) onProgress({ kind: 'healthy' });
           } else if (this.#incompleteData() === undefined) {
             return fail(output);
           } else {
@@ -309,6 +311,7 @@ export class TaskProcess {
       }),
       unhealthy,
       this.#untilNetworkOwnerStops(signal),
+      this.#untilNetworksLost(failed),
     ]);
     const hasFailed =
       result.kind === 'exited' && result.outcome.exitCode !== 0 && !result.outcome.isHostShutdown;
@@ -378,6 +381,16 @@ export class TaskProcess {
     const { ports, ended } = this.#dataImport;
     onProgress({ kind: 'awaits-import', ports });
     return Promise.race([ended, aborted(removal).then(() => false)]);
+  }
+
+  /** Resolves when the task has lost its networks for good. A new container is the only repair. */
+  async #untilNetworksLost(checks: AbortController): Promise<Result> {
+    const { task, onProgress } = this.#options;
+    const problem = await this.#deps.dataPlane.untilBroken(task().id);
+    checks.abort();
+    // The managers can still have a status from before a restart of the agent, in which the task is ready.
+    onProgress({ kind: 'not-ready', message: 'stopping' });
+    return { kind: 'unhealthy', output: `the task has lost its networks: ${problem}` };
   }
 
   /** Resolves when the task whose network namespace this task has joined stops. Otherwise, it never settles. */

@@ -7,7 +7,7 @@ export async function imageUsers(
 ): Promise<(imageId: string) => ImageUser | undefined> {
   const users = new Map<string, ImageUser>();
   for (const { config, state } of await runtime.list()) {
-    const isRunning = state.pid > 0;
+    const isRunning = state.status === 'running' || state.status === 'paused';
     if (isRunning || !users.has(config.imageId)) {
       users.set(config.imageId, { id: config.id, isRunning });
     }

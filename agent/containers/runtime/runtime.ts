@@ -465,6 +465,9 @@ export class ContainerdRuntime implements Runtime {
   async unpause(id: string): Promise<void> {
     const entry = this.#table.need(id);
     await entry.serial.run(async () => {
+      // A container whose shim did not respond at startup counts as running, but may be paused.
+      if (entry.alive && entry.state.pid === 0 && !(await this.#table.refresh(entry)))
+        throw new ShoalError('unavailable', `the shim of container ${id} does not respond`);
       if (entry.state.status !== 'paused') {
         throw new ShoalError('failed-precondition', `Container ${id} is not paused`);
       }

@@ -17,6 +17,7 @@ import type {
   ContainerNetwork,
   Runtime,
 } from '../runtime/types.ts';
+import { isUp } from './container-status.ts';
 import { finder } from './options/find.ts';
 import { type LinkedContainer, linkEnv } from './options/link-env.ts';
 import {
@@ -52,7 +53,7 @@ export class HostConnections {
    */
   async adopt(ofTask: (config: ContainerConfig) => HostAttachment | undefined): Promise<void> {
     const { runtime, networks } = this.#deps;
-    const running = (await runtime.list()).filter(({ state }) => state.pid > 0);
+    const running = (await runtime.list()).filter(isUp);
     await networks.adopt(
       running.flatMap(({ config }) => {
         if (config.standalone === undefined) return ofTask(config) ?? [];

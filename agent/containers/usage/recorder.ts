@@ -243,7 +243,8 @@ export class UsageRecorder {
     const ids = new Set(all.map(({ config }) => config.id));
     for (const id of this.#containers.keys()) if (!ids.has(id)) this.#containers.delete(id);
     for (const { config, state } of all) {
-      if (state.status !== 'running' || this.#containers.has(config.id)) continue;
+      if (!['running', 'paused'].includes(state.status) || this.#containers.has(config.id))
+        continue;
       const counters = serviceOf(config) === undefined ? undefined : this.#deps.read(config.id);
       if (counters !== undefined) this.#track(config, counters);
     }

@@ -157,6 +157,11 @@ export interface DataPlane {
    * already in use on this host").
    */
   attach(task: LocalTask, signal: AbortSignal): Promise<TaskNetworking>;
+  /**
+   * Resolves with the reason once the attachment of a task is broken and cannot be repaired. Never settles if the task is
+   * detached first, or is not attached.
+   */
+  untilBroken(taskId: string): Promise<string>;
   /** Removes everything that `attach` created. Succeeds if the task is not attached. */
   detach(taskId: string): Promise<void>;
   /**

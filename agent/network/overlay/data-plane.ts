@@ -225,7 +225,10 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const entry = this.#tasks.get(task.taskId) ?? this.#tasks.add(task, 'attaching');
     const isUnchanged = sameValue(entry.task.diverted, task.diverted);
     entry.task = task;
-    if (entry.state === 'broken') entry.state = 'attaching';
+    if (entry.state === 'broken') {
+      entry.state = 'attaching';
+      entry.broken = Promise.withResolvers();
+    }
     if (entry.state === 'attached' && entry.networking !== undefined && isUnchanged)
       return Promise.resolve(entry.networking);
     const { promise, resolve, reject } = Promise.withResolvers<TaskNetworking>();
@@ -239,6 +242,10 @@ export class NetworkController implements DataPlane, TrafficMeter {
     signal.addEventListener('abort', onAbort, { once: true });
     this.#requestRound(ATTACH_COALESCE_MS);
     return promise.finally(() => signal.removeEventListener('abort', onAbort));
+  }
+
+  untilBroken(taskId: string): Promise<string> {
+    return this.#tasks.get(taskId)?.broken.promise ?? new Promise(() => undefined);
   }
 
   detach(taskId: string): Promise<void> {
@@ -473,7 +480,7 @@ export class NetworkController implements DataPlane, TrafficMeter {
     const prepareStartMs = clock.monotonicMs();
     await namespaces.prepare(settings, existing, this.#encrypts);
     const prepareMs = clock.monotonicMs() - prepareStartMs;
-    await this.#attacher.attachPending(settings, verifying);
+    await this.#attacher.attachPending(settings, existing);
     const exists = (link: ContainerPlan['interfaces'][number]) =>
       namespaces.peerLink(link) !== undefined;
     const applied = namespaces.apply(settings, view, {

@@ -3,10 +3,11 @@ import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { subnetsOf } from '../model/facts.ts';
+import { PROXY_TASK_ID, taskNamespace } from '../model/names.ts';
 import { addedSubnetCommands, type ContainerPlan, containerCommands } from './local.ts';
 import type { Namespaces } from './namespaces.ts';
 import type { HostSettings } from './plan.ts';
-import { type Entry, rejectAll, type TaskTable } from './task-table.ts';
+import { type Entry, markBroken, rejectAll, type TaskTable } from './task-table.ts';
 
 /** Number of failed reconciliation rounds after which attaching a task to its networks fails. */
 const ATTACH_ROUNDS = 3;
@@ -50,24 +51,32 @@ export class TaskAttacher {
 
   /**
    * Creates the links of new tasks, recreates links that have disappeared, and adds routes to running containers whose
-   * networks have grown.
+   * networks have grown. `existing` lists the host's namespaces during a full check of the kernel state.
    */
-  async attachPending(settings: HostSettings, verifying: boolean): Promise<void> {
+  async attachPending(
+    settings: HostSettings,
+    existing: ReadonlySet<string> | undefined,
+  ): Promise<void> {
     const { kernel, hostNamespace } = this.#deps;
+    const verifying = existing !== undefined;
+    let namespaces = existing;
     const todo: PlannedTask[] = [];
     const unrouted: PlannedTask[] = [];
     for (const entry of this.#tasks.all()) {
+      if (verifying && this.#hasLostNamespace(entry, existing)) continue;
       const plan = await this.#planOf(entry, settings, verifying);
       if (plan === undefined) continue;
       const whole = plan.interfaces.every((link) => this.#namespaces.peerLink(link) !== undefined);
+      if (!whole && entry.state !== 'attaching') {
+        namespaces ??= new Set(await kernel.namespaces());
+        if (this.#hasLostNamespace(entry, namespaces)) continue;
+      }
       const routed = this.#routed.get(plan);
       if (entry.state === 'attaching' || !whole) todo.push({ entry, plan });
       else if (routed === undefined || (!routed && verifying)) unrouted.push({ entry, plan });
     }
     if (unrouted.length > 0) await this.#routeAddedSubnets(unrouted);
     if (todo.length === 0) return;
-    // This also recreates missing namespaces of running tasks whose links are being repaired. A running container
-    // cannot use a new namespace, but creating it is harmless.
     await kernel.createNamespaces(
       todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])),
     );
@@ -84,7 +93,10 @@ export class TaskAttacher {
         await this.#attachFailed(entry, plan, problem);
         continue;
       }
-      if (entry.state === 'broken') entry.state = 'attached';
+      if (entry.state === 'broken') {
+        entry.state = 'attached';
+        entry.broken = Promise.withResolvers();
+      }
       this.#routed.set(plan, true);
       this.#namespaces.recordLinks(plan);
       for (const { peer, peerNamespace } of plan.interfaces) {
@@ -143,6 +155,20 @@ export class TaskAttacher {
     }
   }
 
+  /**
+   * Marks an attached task as broken if its namespace is gone, because a running container cannot move to a new one. A
+   * task that waits in `attach` has no process yet, and gets a new namespace.
+   */
+  #hasLostNamespace(entry: Entry, namespaces: ReadonlySet<string>): boolean {
+    const { taskId, guest } = entry.task;
+    const isTask = guest === undefined && taskId !== PROXY_TASK_ID;
+    if (!isTask || entry.state === 'attaching' || namespaces.has(taskNamespace(taskId)))
+      return false;
+    if (entry.waiters.size > 0) entry.state = 'attaching';
+    else markBroken(entry, 'its network namespace was removed');
+    return entry.state === 'broken';
+  }
+
   /** Reports whether one of a task's networks has grown since the task was planned. */
   #lacksSubnets({ interfaces }: ContainerPlan): boolean {
     return interfaces.some(({ networkId, subnets }) => {
@@ -186,7 +212,7 @@ export class TaskAttacher {
     const { kernel, log } = this.#deps;
     log.warn('failed to attach a container to its networks', { task: entry.task.taskId, problem });
     if (entry.state !== 'attaching') {
-      entry.state = 'broken';
+      markBroken(entry, problem);
       return;
     }
     // Remove the task's namespace before the retry, because an earlier attempt may have left partial state or a stale
@@ -206,14 +232,14 @@ export class TaskAttacher {
     );
   }
 
-  /** Handles a task that cannot be attached. A new task is removed completely. A running task is left as it is. */
+  /** Handles a task that cannot be attached. A new task is removed completely. A running task is marked as broken. */
   #reject(entry: Entry, error: unknown): void {
     const { taskId } = entry.task;
     if (entry.state === 'attaching') {
       this.#tasks.delete(taskId);
       this.#onFailure.abandon(entry);
     } else {
-      entry.state = 'broken';
+      markBroken(entry, messageOf(error));
       this.#deps.log.warn('failed to restore the network attachments of a task', {
         task: taskId,
         error: messageOf(error),

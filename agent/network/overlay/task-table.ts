@@ -29,6 +29,8 @@ export type Entry = {
   task: LocalTask;
   /** `attaching` until the task is first attached. `broken` if its attachment could not be repaired. */
   state: 'attaching' | 'attached' | 'broken';
+  /** Resolves with the reason when the state becomes `broken`. */
+  broken: PromiseWithResolvers<string>;
   waiters: Set<Waiter>;
   failures: number;
   plan?: ContainerPlan;
@@ -93,6 +95,7 @@ export class TaskTable {
     const entry: Entry = {
       task,
       state,
+      broken: Promise.withResolvers(),
       waiters: new Set(),
       failures: 0,
       held: [],
@@ -328,6 +331,11 @@ export class TaskTable {
         ),
     );
   }
+}
+
+export function markBroken(entry: Entry, problem: string): void {
+  entry.state = 'broken';
+  entry.broken.resolve(problem);
 }
 
 export function rejectAll(entry: Entry, error: unknown): void {

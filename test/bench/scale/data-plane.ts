@@ -194,6 +194,7 @@ const tasks = new TaskManager(
       append: (changes) => noteWrite(file.append(changes)),
     },
     fetchSecret: undefined,
+    contactFile: undefined,
     report: () => undefined,
     clock: taskClock,
     log,

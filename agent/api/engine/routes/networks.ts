@@ -4,6 +4,7 @@ import { overlapWarnings } from '../../../../shared/model/network/host-routes.ts
 import { networkWarning } from '../../../../shared/model/network/network-options.ts';
 import type { LocalDriver } from '../../../../shared/model/network/node-local.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
+import { isUp } from '../../../containers/standalone/container-status.ts';
 import { isPredefined, nameTakenError } from '../../../network/bridge/definitions.ts';
 import { bridgeOptions, optionsWarning, parentOptions } from '../../../network/bridge/options.ts';
 import type { HostNetwork, HostNetworkSpec } from '../../../network/bridge/types.ts';
@@ -275,19 +276,17 @@ async function remove(deps: Deps, call: Call): Promise<Reply> {
 
 /** Returns the local containers on an overlay network. */
 function membersOn(containers: readonly Container[], networkId: string): NetworkMember[] {
-  return containers.flatMap(({ config, state }) =>
-    state.status !== 'running'
-      ? []
-      : endpointsOf(config.network)
-          .filter((endpoint) => endpoint.networkId === networkId)
-          .map((endpoint) => ({
-            containerId: config.id,
-            name: config.name,
-            endpointId: config.id,
-            macAddress: endpoint.macAddress,
-            address: endpoint.address,
-            ...(endpoint.address6 && { address6: endpoint.address6 }),
-          })),
+  return containers.filter(isUp).flatMap(({ config }) =>
+    endpointsOf(config.network)
+      .filter((endpoint) => endpoint.networkId === networkId)
+      .map((endpoint) => ({
+        containerId: config.id,
+        name: config.name,
+        endpointId: config.id,
+        macAddress: endpoint.macAddress,
+        address: endpoint.address,
+        ...(endpoint.address6 && { address6: endpoint.address6 }),
+      })),
   );
 }
 
@@ -304,9 +303,7 @@ async function membersOf(deps: Deps, network: HostNetwork): Promise<NetworkMembe
     }));
   }
   return (await deps.runtime.list())
-    .filter(
-      ({ config, state }) => state.status === 'running' && config.network.mode === network.name,
-    )
+    .filter((container) => isUp(container) && container.config.network.mode === network.name)
     .map(({ config }) => ({
       containerId: config.id,
       name: config.name,

@@ -22,6 +22,7 @@ import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import { eventedRuntime } from '../../../containers/events/evented-runtime.ts';
 import type { EventBus } from '../../../containers/events/events.ts';
 import type { ManagedPlugins } from '../../../containers/plugins/io/managed-plugins.ts';
+import { bootId } from '../../../containers/runtime/io/boot-id.ts';
 import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
 import {
   ShippedMounts,
@@ -56,6 +57,7 @@ import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { SCRATCH_FILES } from '../../task/import-watch.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
 import { checkPort } from '../../task/io/check-port.ts';
+import { contactFile } from '../../task/io/contact-file.ts';
 import { pendingInput, portReader } from '../../task/io/listening.ts';
 import { filesOpenForWriting } from '../../task/io/open-files.ts';
 import { ignoresSignal } from '../../task/io/signals.ts';
@@ -74,6 +76,7 @@ export type HostParts = Readonly<{
   paths: Pick<
     HostPaths,
     | 'containerdSocket'
+    | 'lastContact'
     | 'managerPidFile'
     | 'csiRun'
     | 'csiState'
@@ -234,6 +237,7 @@ export function createTaskRuntime(
     hostNames: hostNameFiles,
     defaults: flags.taskDefaults,
     file: assignmentFile(join(flags.stateDir, 'tasks', 'assignments.bin')),
+    contactFile: contactFile(parts.paths.lastContact, bootId(parts.paths.runDir), log),
     newContainerId: () => newHexId(systemRandom),
     registryAuth,
     ...managers,

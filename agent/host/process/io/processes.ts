@@ -75,7 +75,7 @@ export function killProcess(pid: number): void {
 /** Returns a process's start time, or `nowMs` if it cannot be determined. */
 export function processStartMs(pid: number, nowMs: number): number {
   const ticks = Number(statFields(pid)[19]); // Start time, in 10 ms ticks since boot.
-  const uptimeMs = Number(readTextOrEmpty('/proc/uptime').split(' ')[0]) * 1000;
+  const uptimeMs = hostUptimeMs();
   return Number.isFinite(ticks) && uptimeMs > 0 ? Math.round(nowMs - uptimeMs + ticks * 10) : nowMs;
 }
 
@@ -147,4 +147,9 @@ export function findProgram(name: string, searchPath: string): string | undefine
       return false; // Try the next directory.
     }
   });
+}
+
+/** Returns the time since the kernel booted, or 0 if it cannot be read. */
+export function hostUptimeMs(): number {
+  return Number(readTextOrEmpty('/proc/uptime').split(' ')[0]) * 1000;
 }

@@ -140,7 +140,7 @@ export class FakeRuntime
 export function stateOf(status: Container['state']['status']): Container['state'] {
   return {
     status,
-    pid: status === 'running' ? 42 : 0,
+    pid: status === 'running' || status === 'paused' ? 42 : 0,
     exitCode: 0,
     oomKilled: false,
     startedAtMs: 1,
@@ -154,13 +154,21 @@ export class FakeDataPlane
   implements
     Pick<
       DataPlane,
-      'attach' | 'detach' | 'adopt' | 'setView' | 'updateView' | 'appliedRevision' | 'onApplied'
+      | 'attach'
+      | 'detach'
+      | 'untilBroken'
+      | 'adopt'
+      | 'setView'
+      | 'updateView'
+      | 'appliedRevision'
+      | 'onApplied'
     >
 {
   readonly log: string[] = [];
   appliedRevision = Number.POSITIVE_INFINITY;
   #listener: (revision: number) => void = () => undefined;
   failures: Error[] = [];
+  readonly broken = Promise.withResolvers<string>();
   async attach(task: LocalTask): Promise<TaskNetworking> {
     this.log.push('attach');
     const failure = this.failures.shift();
@@ -172,6 +180,9 @@ export class FakeDataPlane
       hostPorts: [],
       interfaces: [],
     };
+  }
+  untilBroken(): Promise<string> {
+    return this.broken.promise;
   }
   async detach(): Promise<void> {
     this.log.push('detach');

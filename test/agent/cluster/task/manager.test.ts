@@ -99,6 +99,24 @@ test('adopt() waits for the data plane only if there is something to adopt', asy
   t.false(await hasAdopted());
 });
 
+test('adopt() keeps the networks of every container that has not exited', async (t) => {
+  const runtime = new FakeRuntime();
+  for (const status of ['created', 'running', 'paused', 'exited', 'dead'] as const) {
+    const config = containerConfig('true', {
+      id: status,
+      labels: { [TASK_ID_LABEL]: status },
+      network: { mode: 'netns', path: '', endpoints: [] },
+    });
+    runtime.put({ config, state: stateOf(status) });
+  }
+  const adopted: string[] = [];
+  const adopt = async (tasks: readonly LocalTask[]) => {
+    adopted.push(...tasks.map(({ taskId }) => taskId));
+  };
+  await manager(runtime, { adopt }).adopt();
+  t.deepEqual(adopted, ['created', 'running', 'paused']);
+});
+
 test('measured() returns only the tasks of services that are sampled', async (t) => {
   const tasks = manager(new FakeRuntime());
   await tasks.adopt();

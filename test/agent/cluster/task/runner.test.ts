@@ -461,6 +461,47 @@ test('a container that outlived the daemon is adopted instead of created again',
   t.is(states().at(-1), 'failed');
 });
 
+test('a paused container of a task that the managers regard as ended is stopped', async (t) => {
+  const { deps, runtime, clock } = setUp();
+  runtime.put(existing('paused'));
+  new TaskRunner(
+    deps,
+    stopped(wanted({ status: { state: TaskState.ORPHANED } })),
+    existing('paused'),
+  );
+  await clock.advance(1_000);
+  t.deepEqual(runtime.log, ['kill 15']);
+});
+
+test('a container in an unknown state is monitored once its process is known', async (t) => {
+  const { deps, runtime, clock, reports } = setUp();
+  const unknown = { ...existing('running'), state: { ...stateOf('running'), pid: 0 } };
+  runtime.put(unknown);
+  new TaskRunner(deps, wanted(), unknown);
+  await clock.advance(5_000);
+  t.deepEqual(reports, []);
+  runtime.put(existing('running'));
+  await clock.advance(1_000);
+  t.like(reports, [{ healthy: true, container: { pid: 42 } }]);
+});
+
+test('a task that has lost its networks is withdrawn and fails', async (t) => {
+  for (const isAdopted of [true, false]) {
+    const { deps, runtime, dataPlane, clock, reports } = setUp();
+    const container = isAdopted ? existing('running') : undefined;
+    if (container) runtime.put(container);
+    new TaskRunner(deps, wanted(), container);
+    if (!isAdopted) await settle();
+    const before = reports.length;
+    dataPlane.broken.resolve('no namespace');
+    await clock.advance(1_000);
+    t.false(reports.slice(before).some(({ healthy }) => healthy));
+    t.is(reports[before]?.state, TaskState.RUNNING);
+    t.is(reports.at(-1)?.state, TaskState.FAILED);
+    t.regex(reports.at(-1)?.err ?? '', /lost its networks: no namespace/);
+  }
+});
+
 test('a container that was created but not started is reattached and started', async (t) => {
   const { deps, states, runtime, dataPlane } = setUp();
   runtime.put(existing('created'));

@@ -547,6 +547,28 @@ test('a restarted data plane keeps only the objects of running tasks', async (t)
   t.is(after.kernel.space(undefined).routes.get('main 172.26.0.3'), 'dev sw-gnext scope link');
 });
 
+test('a task whose namespace is gone is reported as broken, and only attach() creates a new one', async (t) => {
+  const before = await make();
+  before.plane.setView(view());
+  const [kept, lost] = [task('web1', '10.0.1.11'), task('lost', '10.0.1.30')];
+  await attached(before, kept);
+  await before.plane.close();
+  const world = await make(before.kernel, [kept, lost]);
+  const broken: string[] = [];
+  const watch = (id: string) => world.plane.untilBroken(id).then(() => broken.push(id));
+  void watch('web1');
+  void watch('lost');
+  world.plane.setView(view());
+  await world.run(61_000);
+  t.deepEqual(broken, ['lost']);
+  t.false(world.kernel.spaces.has('sw-t-lost'));
+  await attached(world, lost);
+  void watch('lost');
+  await world.kernel.removeNamespaces(['sw-t-web1']);
+  await world.run(61_000);
+  t.deepEqual(broken, ['lost', 'web1']);
+});
+
 test("a view that predates a container's attachment does not remove its network", async (t) => {
   const before = await make();
   before.plane.setView(view());
