@@ -19,8 +19,17 @@ import { hostnameOf } from '../model/volumes/claims.ts';
 import { deletingNodes } from '../model/volumes/locations/deletions.ts';
 import { slotCount } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
+import { outsideStorageOf } from './outside-storage.ts';
 import { permissionFor } from './write-gate.ts';
-import { type Data, dataOf, overlap, uncovered, writesOfTask } from './written-data.ts';
+import {
+  type Data,
+  dataOf,
+  intersects,
+  overlap,
+  uncovered,
+  writesOf,
+  writesOfTask,
+} from './written-data.ts';
 
 /** The spec of a service now and after a release. A spec is undefined while the service does not exist. */
 export type Transition = Readonly<{
@@ -139,11 +148,22 @@ export function formerTasks(view: ReadView, taker: Transition, transitions: read
       const kept = exists ? dataOf(others.get(task.serviceName)) : [];
       // The claims of a cluster volume decide when it can leave a node that is down.
       const written = dataOfTask(view, task, isOnLostNode(view, task));
-      const data = overlap(gained, exclusive(written, kept));
+      const data =
+        overlap(gained, exclusive(written, kept)) ??
+        (exists ? undefined : sameStorage(taker, gained, task));
       if (data !== undefined) found.push({ task, data });
     }
   }
   return found;
+}
+
+/** Returns the gained data whose host path, device or share the task writes, whatever the names of the volumes are. */
+function sameStorage({ after }: Transition, gained: readonly Data[], task: Task): Data | undefined {
+  const written = writesOfTask(task).flatMap((write) => outsideStorageOf(write)?.name ?? []);
+  return writesOf(after).find((write) => {
+    const name = gained.includes(write.data) ? outsideStorageOf(write)?.name : undefined;
+    return name !== undefined && written.some((other) => intersects(name, other));
+  })?.data;
 }
 
 /** Reports whether a task can be running, or can still be started or replaced with its spec. */

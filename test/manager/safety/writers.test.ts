@@ -234,6 +234,24 @@ test('the new writer waits for every former task that runs or can be restarted',
   t.false(waits({}, [old]), 'both services are declared to write the data');
 });
 
+test("a new writer waits for a removed service's task that has the same storage under another name", (t) => {
+  const nfs = (name: string, device: string) =>
+    volume(name, { driverOptions: { type: 'nfs', o: 'addr=files', device } });
+  const bound = volume('b_data', { driverOptions: { o: 'bind', device: '/srv/shop/db' } });
+  const waits = (theirs: Mount, own: Mount, state: TaskState = TaskState.RUNNING) => {
+    const task = runningOf(deployed('a_db', [theirs]), {
+      desiredState: SHUTDOWN,
+      status: { state },
+    });
+    const added = { name: 'b_db', before: undefined, after: specWith('b_db', [own]) };
+    return formerWriterOf(storeOf({ task: [task] }), added, [added]) !== undefined;
+  };
+  t.true(waits(nfs('a_data', ':/shop'), nfs('b_data', ':/shop/db')));
+  t.true(waits(bind('/srv/shop'), bound));
+  t.false(waits(bind('/srv/shop'), bound, SHUTDOWN));
+  t.false(waits(nfs('a_data', ':/shop'), nfs('b_data', ':/blog')));
+});
+
 test('a former writer on a node that is down still counts, because its exit is not confirmed', (t) => {
   const viewOf = (node = hosts()) => storeOf({ node, task: [runningOf(old)] });
   t.is(unreachableWriter(viewOf(), taker, becoming(undefined)), undefined);
