@@ -62,7 +62,8 @@ export async function replicationSteps(
 ): Promise<ReplicationSteps> {
   const { stack, project, services, live } = input;
   const settings = project.reading(() => readReplicate(project.tree, stack));
-  if (!isRequested(settings) && !live.flatMap(mountsOf).some(isResolvedMount)) return UNUSED;
+  const isInUse = isRequested(settings) || live.flatMap(mountsOf).some(isResolvedMount);
+  if (!isInUse && !(await hasKeptVolume(api, input))) return UNUSED;
   const [nodes, { Volumes }] = await Promise.all([
     api.get<NodeJson[]>('/nodes'),
     api.get<{ Volumes: VolumeJson[] }>('/volumes'),
@@ -101,6 +102,28 @@ export async function replicationSteps(
 
 function isRequested({ isOn, volumes, mounts }: ReplicateSettings): boolean {
   return isOn || [...volumes.values(), ...mounts.values()].some((one) => one.isOn);
+}
+
+/** Reports whether the file mounts a volume of `x-replicate` that no running service shows, as after `stack rm`. */
+async function hasKeptVolume(
+  api: ClusterReader,
+  { services, live, features }: ReplicationInput,
+): Promise<boolean> {
+  const volumesOf = (specs: readonly ServiceSpecJson[]) =>
+    new Set(
+      specs
+        .flatMap(mountsOf)
+        .flatMap(({ Type, Source }) =>
+          Type === 'volume' && Source ? replicatedNameOf(Source) : [],
+        ),
+    );
+  const mounted = volumesOf(live);
+  const added = [...volumesOf(services)].filter((name) => !mounted.has(name));
+  if (added.length === 0 || !features.has('volume-conversion')) return false;
+  const { Volumes } = await api.get<{ Volumes: VolumeJson[] }>('/volumes');
+  return clusterVolumesIn(Volumes).some(
+    ({ Name, Labels }) => added.includes(Name) && isAutoReplicated(Labels),
+  );
 }
 
 function checkCluster({ features }: ReplicationInput, nodes: readonly NodeJson[]): void {

@@ -50,10 +50,14 @@ function plan(text: string, responses: Record<string, unknown> = {}, wasReplicat
   return replicationSteps(api, { stack: 'shop', project, services, live, features });
 }
 
-test('a file without the line asks the cluster nothing', async (t) => {
-  t.like(await plan(file('', '{}', ''), { '/nodes': undefined, '/volumes': undefined }), {
-    steps: [],
-    findings: [],
+test('a file without the line needs no steps', async (t) => {
+  t.like(await plan(file('', '{}', ''), { '/nodes': undefined }), { steps: [], findings: [] });
+});
+
+test('a file without the line converts the replicated volume of a removed stack', async (t) => {
+  t.like(await plan(file('', '{}', ''), { '/volumes': { Volumes: [REPLICATED] } }), {
+    conversions: [{ Volume: 'shop_data', ConvertTo: 'local' }],
+    findings: [{ code: 'replication-ended' }],
   });
 });
 
