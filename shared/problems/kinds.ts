@@ -144,7 +144,8 @@ const TABLE = {
   'port-conflict': {
     subject: 'service',
     severity: 'warning',
-    condition: 'The service publishes a port on which another program on a host already listens.',
+    condition:
+      'The service publishes a port on which Shoal or another program on a host already listens.',
     delayMs: 0,
     remedy: "publish another port, or stop the host's program",
   },

@@ -1,19 +1,8 @@
 import type { HostListener } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { SocketEntry } from '../../../shared/io/listening-ports.ts';
-import { MESH_PORT } from '../../../shared/model/network/mesh.ts';
 import { isLoopbackAddress } from '../../../shared/model/network/port-address.ts';
-import { SSH_PORT } from '../../../shared/model/service/port-conflicts.ts';
-import { CONTROL_PORT, DATA_PATH_PORT, RAFT_PORT } from '../../../shared/process/manager-start.ts';
+import { CLUSTER_PORTS, SSH_PORT } from '../../../shared/model/service/port-conflicts.ts';
 
-/**
- * The default ports of the manager process and the kernel's tunnels. No new service can publish them, and they open after
- * the agent has started, so reporting them would only cause further writes of the node.
- */
-const CLUSTER_PORTS = [
-  `tcp ${CONTROL_PORT}`,
-  `tcp ${RAFT_PORT}`,
-  ...[DATA_PATH_PORT, DATA_PATH_PORT + 1, MESH_PORT].map((port) => `udp ${port}`),
-];
 /** Bounds the size of the node object. */
 const MAX_LISTENERS = 256;
 const SSH_SERVERS = ['sshd', 'dropbear'];
@@ -65,7 +54,7 @@ export class HostListenerReader {
       listed.filter(
         ({ protocol, port, address }) =>
           !reserved.has(`${protocol} ${port} ${address}`) &&
-          !CLUSTER_PORTS.includes(`${protocol} ${port}`),
+          !CLUSTER_PORTS.includes(`${protocol}/${port}`),
       ),
     );
     const known = await this.#identify(sockets);

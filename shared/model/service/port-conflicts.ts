@@ -2,13 +2,24 @@
 // program, and a host-mode port cannot be bound.
 
 import type { HostListener, Node, PortConfig, ServiceSpec } from '../../gen/shoal/v1/objects.ts';
+import { CONTROL_PORT, DATA_PATH_PORT, RAFT_PORT } from '../../process/manager-start.ts';
 import { usesHostNetwork } from '../network/host-network.ts';
+import { MESH_PORT } from '../network/mesh.ts';
 import { hasHostAddress, hostAddressesOf, isLoopbackAddress } from '../network/port-address.ts';
 import { portKey } from '../network/port-key.ts';
 import { isDown } from '../node/down.ts';
 import { meetsConstraints, parseConstraints } from './constraint.ts';
 
 export const SSH_PORT = 22;
+/**
+ * The default ports of the manager process and the kernel's tunnels. Nodes omit them from their listeners, because they
+ * open after the agent has started, so reporting them would cause further writes of the node.
+ */
+export const CLUSTER_PORTS = [
+  `tcp/${CONTROL_PORT}`,
+  `tcp/${RAFT_PORT}`,
+  ...[DATA_PATH_PORT, DATA_PATH_PORT + 1, MESH_PORT].map((port) => `udp/${port}`),
+];
 const MAX_NAMED_PORTS = 3;
 
 export type PortConflict = Readonly<{ port: PortConfig; node: Node; listener: HostListener }>;

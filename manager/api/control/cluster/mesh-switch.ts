@@ -1,5 +1,10 @@
 import type { ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { activeMeshAddress, checkMeshPort } from '../../../../shared/model/network/mesh.ts';
+import {
+  activeMeshAddress,
+  checkMeshPort,
+  MESH_PORT,
+} from '../../../../shared/model/network/mesh.ts';
+import { portKey } from '../../../../shared/model/network/port-key.ts';
 import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
 import { precondition } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
@@ -9,7 +14,10 @@ import type { ReadView } from '../../../store/types.ts';
 /** Throws ShoalError `failed-precondition` if turning the mesh on or off would disconnect a live node. */
 export function checkMeshSwitch(view: ReadView, spec: ClusterSpec, before: ClusterSpec): void {
   if (spec.mesh === before.mesh) return;
-  if (spec.mesh) checkMeshPort(view.cluster()?.dataPathPort ?? 0);
+  if (spec.mesh) {
+    checkMeshPort(view.cluster()?.dataPathPort ?? 0);
+    checkPortIsUnpublished(view);
+  }
   for (const node of view.all('node')) {
     const { description, mesh } = node;
     if (description === undefined || !takesTraffic(node)) continue;
@@ -25,5 +33,14 @@ export function checkMeshSwitch(view: ReadView, spec: ClusterSpec, before: Clust
         `cannot disable the mesh: node ${name} ${problem}; open its ports or remove it first`,
       );
     }
+  }
+}
+
+function checkPortIsUnpublished(view: ReadView): void {
+  for (const { spec } of view.all('service')) {
+    if (!spec?.endpoint?.ports.some((port) => portKey(port) === `udp/${MESH_PORT}`)) continue;
+    throw precondition(
+      `cannot enable the mesh: it needs UDP port ${MESH_PORT}, which service ${spec.name} publishes; publish another port`,
+    );
   }
 }
