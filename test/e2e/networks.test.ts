@@ -246,7 +246,9 @@ test.serial('docker network connect attaches a task to a bridge network of its h
   t.true(await fetches(id, 'app'));
   t.true(await fetches('app', 'front'));
   t.regex((await cluster.docker(host, `network connect project ${id}`)).stderr, /already exists/);
+  await cluster.ok(host, `pause ${id} app`);
   await cluster.local('restart', '--host', host.name);
+  await cluster.ok(host, `unpause ${id} app`);
   await until('the task to reach the container after a restart', () => fetches(id, 'app'));
   t.regex(await networks(), /project/);
   await cluster.ok(host, `network disconnect project ${id}`);

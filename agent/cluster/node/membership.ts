@@ -50,7 +50,7 @@ import { readBackup } from './backup.ts';
 import type { IncarnationKeeper } from './incarnation.ts';
 import type { Enrolment, Member, MembershipDeps } from './membership-ports.ts';
 import { leaveRefusal } from './quorum.ts';
-import { type NodeRecord, UNKNOWN_NODE } from './record.ts';
+import { type NodeRecord, UNKNOWN_NODE, withAdvertised } from './record.ts';
 
 const ALREADY_IN_SWARM =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.';
@@ -238,7 +238,7 @@ export class NodeMembership implements Membership {
       const { overlays, ...ranges } = chooseClusterRanges(
         request.spec.addressRanges?.ranges ?? {},
         request.defaultAddressPools,
-        await this.#deps.occupiedAddresses(),
+        withAdvertised(await this.#deps.occupiedAddresses(), where),
       );
       const addressRanges = Object.keys(ranges).length > 0 ? { ranges } : undefined;
       const spec = newClusterSpec({ ...request.spec, autolockManagers, addressRanges });
@@ -608,7 +608,7 @@ export class NodeMembership implements Membership {
     complete?: (member: Member) => Promise<void>,
   ): Promise<void> {
     const { store } = this.#deps;
-    const occupied = await this.#deps.occupiedAddresses();
+    const occupied = withAdvertised(await this.#deps.occupiedAddresses(), given);
     const addressRanges = chooseNodeRanges(given.addressRanges ?? {}, occupied);
     const record = { ...given, addressRanges, guardsListeners: true };
     let member: Member | undefined;

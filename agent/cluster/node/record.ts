@@ -1,7 +1,10 @@
 import type { HostUsers } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { ImagePolicy } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { RangeSettings } from '../../../shared/model/network/address-ranges.ts';
+import { splitHostPort } from '../../../shared/model/network/host-port.ts';
+import type { HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { CertificateRole } from '../../../shared/pki/roles.ts';
+import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 
 /** A placeholder for an unreadable `node.json`, so that the node's tasks and networks can still be removed. */
 export const UNKNOWN_NODE: NodeRecord = {
@@ -59,3 +62,14 @@ export type NodeRecord = Readonly<{
    */
   guardsListeners?: boolean | undefined;
 }>;
+
+/** Adds a node's advertised addresses to the addresses that no address range can contain. */
+export function withAdvertised(
+  host: HostRoutes,
+  { advertiseAddress, dataPathAddress }: Pick<NodeRecord, 'advertiseAddress' | 'dataPathAddress'>,
+): HostRoutes {
+  return {
+    ...host,
+    advertised: [splitHostPort(advertiseAddress, CONTROL_PORT).host, dataPathAddress],
+  };
+}

@@ -41,7 +41,12 @@ export function addressCollisions(usage: AddressUsage, host: HostRoutes): string
     ...usedRanges([...links.keys()]).flatMap((name) => {
       const range = ranges?.[name];
       if (range === undefined) return [];
-      return [[`the address range ${name}=${range}`, collisions(name, range, around)] as const];
+      return [
+        [
+          `the address range ${name}=${range}`,
+          collisions(name, range, { ...host, dnsServers }),
+        ] as const,
+      ];
     }),
     ...bridges
       .filter((address) => !/^(fe80:|169\.254\.)/.test(address))

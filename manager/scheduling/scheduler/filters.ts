@@ -6,6 +6,7 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import { CONFIG_NETWORK_PREFIX } from '../../../shared/model/network/node-local.ts';
 import { memoryBytesOf, nanoCpusOf } from '../../../shared/model/node/size.ts';
 import {
   type Constraint,
@@ -94,7 +95,9 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (claim.nanoCpus > 0 || claim.memoryBytes > 0) filters.push(resourceFilter(claim));
   for (const [kind, needed] of claim.generic) filters.push(genericFilter(kind, needed));
   for (const name of reservedNames(task)) filters.push(namedFilter(name));
-  if (plugins.length > 0) filters.push(pluginFilter(plugins));
+  const drivers = plugins.filter((one) => !one.startsWith(CONFIG_NETWORK_PREFIX));
+  if (drivers.length > 0) filters.push(pluginFilter(drivers));
+  for (const one of plugins) if (!drivers.includes(one)) filters.push(configNetworkFilter(one));
   if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
   for (const feature of FEATURES) {
     if (VERSION_GATES[feature].restrictsTask?.(task, options)) filters.push(featureFilter(feature));
@@ -252,6 +255,15 @@ function pluginFilter(plugins: readonly string[]): Filter {
     passes: (seen) => missing(seen) === undefined,
     explain: unmet('plugin'),
     detail: (seen) => ({ code: 'plugin-missing', plugin: missing(seen) ?? '' }),
+  };
+}
+
+function configNetworkFilter(entry: string): Filter {
+  const item = `config-only network ${entry.slice(CONFIG_NETWORK_PREFIX.length)}`;
+  return {
+    ...pluginFilter([entry]),
+    explain: unmet('inventory', item),
+    detail: () => ({ code: 'inventory-missing', item }),
   };
 }
 

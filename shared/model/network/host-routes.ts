@@ -5,21 +5,28 @@ import { type Cidr, cidrsOverlap, parseCidr } from './cidr.ts';
  * A host's routes and DNS servers. A container cannot reach a route or server that overlaps the subnet of one of the
  * container's networks.
  */
-export type HostRoutes = Readonly<Pick<NodeDescription, 'routes' | 'dnsServers'>>;
+export type HostRoutes = Readonly<
+  Pick<NodeDescription, 'routes' | 'dnsServers'> & {
+    /** The addresses at which other nodes reach the host. Behind NAT, no route of the host covers them. */
+    advertised?: readonly string[];
+  }
+>;
 export type NamedHostRoutes = HostRoutes & Readonly<{ hostname: string }>;
 
 const MAX_LISTED = 3;
 
-/** Returns the routes and DNS servers as subnets, each with a label for messages. */
+/** Returns the routes, DNS servers and advertised addresses as subnets, each with a label for messages. */
 export function destinationsOf({
   routes,
   dnsServers,
+  advertised = [],
 }: HostRoutes): Readonly<{ cidr: Cidr; label: string }>[] {
+  const single = (kind: string) => (ip: string) =>
+    [`${ip}/${ip.includes(':') ? 128 : 32}`, `${kind} ${ip}`] as const;
   const labelled = [
     ...routes.map((route) => [route, `route ${route}`] as const),
-    ...dnsServers.map(
-      (ip) => [`${ip}/${ip.includes(':') ? 128 : 32}`, `DNS server ${ip}`] as const,
-    ),
+    ...dnsServers.map(single('DNS server')),
+    ...advertised.map(single('advertised address')),
   ];
   return labelled.flatMap(([text, label]) => {
     const cidr = parseCidr(text);

@@ -14,3 +14,14 @@ export function isNodeLocal(spec: NetworkSpec | undefined): boolean {
 export function isLocalDriver(driver: string | undefined): driver is LocalDriver {
   return LOCAL_DRIVERS.some((each) => each === driver);
 }
+
+/** The prefix of the config-only networks in a node's list of plugins. The API does not show these entries. */
+export const CONFIG_NETWORK_PREFIX = 'ConfigNetwork/';
+
+/** Returns a host's entries for that list. The bare prefix distinguishes a node without such networks from one that does not report them. */
+export function configNetworkEntries(
+  networks: readonly Readonly<{ name: string; configOnly?: boolean }>[],
+): string[] {
+  const names = networks.flatMap(({ name, configOnly }) => (configOnly ? name : []));
+  return ['', ...names.sort()].map((name) => CONFIG_NETWORK_PREFIX + name);
+}

@@ -19,6 +19,7 @@ import {
   words,
 } from '../../../../shared/json/codec.ts';
 import { meshAddress } from '../../../../shared/model/network/mesh.ts';
+import { CONFIG_NETWORK_PREFIX } from '../../../../shared/model/network/node-local.ts';
 import { isDown } from '../../../../shared/model/node/down.ts';
 import { sizeOfNode } from '../../../../shared/model/node/size.ts';
 import { csiInfoJson } from './cluster-volume.ts';
@@ -128,7 +129,8 @@ function tlsOf(node: Node, { info, rootDigest, issuerDigest }: ClusterTls): TlsI
 }
 
 function descriptionJson(description: NodeDescription) {
-  const { hostname, engineVersion, engineLabels, plugins } = description;
+  const { hostname, engineVersion, engineLabels } = description;
+  const plugins = description.plugins.filter((one) => !one.startsWith(CONFIG_NETWORK_PREFIX));
   const csi = csiInfoJson(description.storage?.csi ?? []);
   return {
     Hostname: hostname,

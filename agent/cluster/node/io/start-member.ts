@@ -11,6 +11,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { joinHostPort, splitHostPort } from '../../../../shared/model/network/host-port.ts';
 import { checkMeshPort } from '../../../../shared/model/network/mesh.ts';
+import { configNetworkEntries } from '../../../../shared/model/network/node-local.ts';
 import { memoryBytesOf } from '../../../../shared/model/node/size.ts';
 import { isOneOff } from '../../../../shared/model/service/one-off.ts';
 import { isGuarded } from '../../../../shared/model/service/port-conflicts.ts';
@@ -64,7 +65,7 @@ import { ClusterMember, type ClusterMemberDeps } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
 import { watchIncarnation } from '../incarnation.ts';
 import { MoveImages } from '../move-images.ts';
-import type { NodeRecord } from '../record.ts';
+import { type NodeRecord, withAdvertised } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
 import { servingProblem } from '../serving.ts';
@@ -237,7 +238,7 @@ export async function startMember(
   await maintenance.refresh();
   await sharing.listen(listening.host, flags.imagePort);
   const host = describeNode(flags, record.dataPathAddress);
-  let plugins = host.plugins;
+  let plugins = [...host.plugins, ...configNetworkEntries(parts.networks.list())];
   let listeners: string[] = [];
   const hostListeners = new ListenerFollower(parts.listeners, clock, log);
   await hostListeners.refresh();
@@ -245,7 +246,7 @@ export async function startMember(
   const areGuarded = record.guardsListeners ?? false;
   const ranges = nodeRanges(flags, record.addressRanges);
   let routes = await hostRoutes();
-  let collisions = hostCollisions(ranges, [], routes);
+  let collisions = hostCollisions(ranges, [], withAdvertised(routes, record));
   let inventory = readInventory(log);
   let haproxyProblem = await haproxyCheck;
   const inbound = new InboundMonitor({
@@ -388,13 +389,25 @@ export async function startMember(
     while (!signal.aborted) {
       const changed = new AbortController();
       const unsubscribe = parts.plugins.onChange(() => changed.abort());
+      const configNetworks = configNetworkEntries(parts.networks.list());
+      const stopListening = parts.events.subscribe(({ type }) => {
+        if (
+          type === 'network' &&
+          !sameValue(configNetworks, configNetworkEntries(parts.networks.list()))
+        )
+          changed.abort();
+      });
       const drivers = [
         ...(await parts.volumes.drivers()).map((name) => `Volume/${name}`),
         ...parts.plugins.logDrivers().map((name) => `Log/${name}`),
       ];
-      const now = [...new Set([...host.plugins, ...drivers])];
+      const now = [...new Set([...host.plugins, ...drivers, ...configNetworks])];
       const routesNow = await hostRoutes();
-      const collisionsNow = hostCollisions(ranges, tasks.networks(), routesNow);
+      const collisionsNow = hostCollisions(
+        ranges,
+        tasks.networks(),
+        withAdvertised(routesNow, record),
+      );
       // Problems with CDI files were logged at startup, and are logged again when a container uses the files.
       const inventoryNow = readInventory(silentLog);
       const problemNow = await haproxy.problem();
@@ -419,6 +432,7 @@ export async function startMember(
       if (!signal.aborted) await sleepOrAbort(clock, DRIVERS_MS, changed.signal);
       signal.removeEventListener('abort', wake);
       unsubscribe();
+      stopListening();
     }
   };
   const followCsiPlugins = async (signal: AbortSignal) => {

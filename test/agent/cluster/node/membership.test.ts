@@ -139,6 +139,13 @@ for (const [message, fields] of [
     'overlaps the route',
     { spec: { ...DEFAULT_CLUSTER_SPEC, addressRanges: { ranges: { mesh: '172.26.0.0/18' } } } },
   ],
+  [
+    'overlaps the advertised address 10.9.0.7',
+    {
+      advertiseAddress: '10.9.0.7',
+      spec: { ...DEFAULT_CLUSTER_SPEC, addressRanges: { ranges: { mesh: '10.9.0.0/18' } } },
+    },
+  ],
   ['Datapath port number', { dataPathPort: 80 }],
 ] as const) {
   test(`init rejects invalid options before it creates anything: ${message}`, async (t) => {

@@ -41,3 +41,11 @@ test('only the overlay subnets that Shoal has chosen collide', (t) => {
     'the overlay subnet 10.0.1.0/24 overlaps the route 10.0.0.0/16',
   ]);
 });
+
+test('a range collides with the advertised address of a node behind NAT', (t) => {
+  const usage = { ranges: DEFAULT_RANGES, links: new Map(), overlays: [] };
+  t.deepEqual(
+    addressCollisions(usage, { routes: [], dnsServers: [], advertised: ['172.26.4.1'] }),
+    ['the address range tasks=172.26.0.0/16 overlaps the advertised address 172.26.4.1'],
+  );
+});

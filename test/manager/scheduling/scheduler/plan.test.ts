@@ -13,6 +13,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { configNetworkEntries } from '../../../../shared/model/network/node-local.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../../support/objects.ts';
 import fc from '../../../support/properties.ts';
@@ -329,6 +330,21 @@ test('plan() does not filter by a plugin type that a node does not report', (t) 
     spread(plan(cluster(nodes(1)), [{ ...group(1), plugins: ['Network/overlay', 'Authz/x'] }])),
     { n0: 1 },
   );
+});
+
+test('plan() places a task only on nodes that have its config-only network, or report none', (t) => {
+  const having = (id: string, ...names: string[]) =>
+    nodeFixture({
+      id,
+      description: {
+        plugins: configNetworkEntries(names.map((name) => ({ name, configOnly: true }))),
+      },
+    });
+  const lacking = [having('none'), having('other', 'dmz')];
+  const groups = [{ ...group(4), plugins: ['ConfigNetwork/lan'] }];
+  const all = [...lacking, having('fit', 'lan'), nodeFixture({ id: 'old' })];
+  t.deepEqual(spread(plan(cluster(all), groups)), { fit: 2, old: 2 });
+  t.regex(JSON.stringify(plan(cluster(lacking), groups)), /config-only network lan/);
 });
 
 test('plan() assigns a bound task to its node or reports why it cannot', (t) => {
