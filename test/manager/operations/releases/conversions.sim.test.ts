@@ -95,6 +95,18 @@ for (const [title, backup, expectedGib] of [
   });
 }
 
+story(
+  'a deployment converts the volumes of a removed service, and finds their data',
+  async (t, shop) => {
+    await shop.convert('replicated').then(() => shop.untilSettled());
+    await shop.remove('service', shop.world.store.byName('service', 'shop_db')?.id ?? '');
+    await shop.world.run(20_000);
+    await deploy(shop, 'db:2', to('local'));
+    await shop.untilSettled();
+    t.deepEqual([summary(shop, 1), shop.records.length], [['deploy deployed'], 0]);
+  },
+);
+
 story('a cancelled release cancels its conversion', async (t, shop) => {
   await deploy(shop, 'db:3', to('replicated'));
   await shop.world.run(500);
