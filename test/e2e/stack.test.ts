@@ -271,8 +271,19 @@ test.serial('pre_start steps run once, and a failure leaves the old version runn
   const sharing = promisify(execFile)(process.execPath, [...allowed, second]);
   sharing.child.stdin?.end();
   t.is((await sharing).stdout, 'second\n');
-  const stopped = promisify(execFile)(process.execPath, [...line, 'echo started; sleep 1003']);
-  stopped.child.stdout?.once('data', () => stopped.child.kill('SIGINT'));
+  const dump = promisify(execFile)(process.execPath, [...line, 'seq 500000'], { maxBuffer: 1e7 });
+  const numbers = Array.from({ length: 500_000 }, (_, index) => `${index + 1}\n`).join('');
+  t.true((await dump).stdout === numbers);
+  const stopped = promisify(execFile)(process.execPath, [...line, 'echo dumped; sleep 1003']);
+  await new Promise((resolve) => stopped.child.stdout?.once('data', resolve));
+  // Only the client receives the output.
+  const running = await cluster.ok(host, 'ps --filter name=steps_web.run. --format {{.Names}}');
+  const oneOffId = running.trim().split('.').at(-1) ?? '';
+  t.notRegex(await cluster.ok(host, 'service logs steps_web'), /dumped/);
+  t.regex(JSON.stringify(await cluster.api(host, 'GET', `/logs?task=${oneOffId}`)), /has no log/);
+  const inspect = `inspect --format {{.HostConfig.LogConfig.Type}} ${running.trim()}`;
+  t.is((await cluster.ok(host, inspect)).trim(), 'none');
+  stopped.child.kill('SIGINT');
   t.like(await t.throwsAsync(stopped), { code: 130 });
   await until('the removal of the one-off tasks', async () => {
     return !(await cluster.ok(host, 'ps -a --format {{.Names}}')).includes('steps_web.run.');

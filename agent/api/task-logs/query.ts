@@ -120,11 +120,10 @@ export function logFilter({
       isInScope(access.limits, { name, labels })
     );
   };
-  // The output of a one-off task belongs to its client, and can be as large as a database dump.
+  // A node can still have the log of a one-off task of 0.7.0. That output belongs to the task's client.
   const isSelectedTask = ({ taskId, slot }: TaskLog) =>
-    tasks.length === 0
-      ? slot !== stepName(ONE_OFF_STEP)
-      : tasks.some((prefix) => taskId.startsWith(prefix));
+    slot !== stepName(ONE_OFF_STEP) &&
+    (tasks.length === 0 || tasks.some((prefix) => taskId.startsWith(prefix)));
   return (log) =>
     (stack === '' || log.stack === stack) &&
     (services.length === 0 ||

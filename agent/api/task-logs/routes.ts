@@ -1,6 +1,7 @@
 import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { type Call, HttpError, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import {
@@ -105,9 +106,14 @@ async function checkTasks(
 ): Promise<LogWarningJson[]> {
   if (tasks.length === 0) return [];
   const { objects } = await access.control(call.caller).list('task', { ids: tasks }, call.signal);
-  return tasks
-    .filter((prefix) => !objects.some(({ id }) => id.startsWith(prefix)))
-    .map((prefix) => ({ Warning: `task ${prefix} not found: ${ONLY_KEPT}`, NotFound: true }));
+  return tasks.flatMap((prefix): LogWarningJson[] => {
+    const found = objects.filter(({ id }) => id.startsWith(prefix));
+    if (found.length === 0)
+      return [{ Warning: `task ${prefix} not found: ${ONLY_KEPT}`, NotFound: true }];
+    return found.filter(isOneOff).map(({ id }) => ({
+      Warning: `task ${id} has no log, because only the client of "shoal run" receives its output`,
+    }));
+  });
 }
 
 function checkDriver({ spec }: Service): LogWarningJson[] {

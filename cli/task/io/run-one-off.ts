@@ -93,7 +93,7 @@ async function attached(session: Session, endMs: number): Promise<OneOffResult> 
     if (typeof outcome !== 'boolean') return outcome;
     const result = await task.result(tty ? TERMINAL_LOSS_MS : undefined);
     if (result.kind === 'failed' || (outcome && (await sawExit))) return result;
-    const reason = `its command has exited with ${result.exitCode}, but the connection was lost before, so its input and output may be incomplete: see "shoal logs --task ${task.id}"`;
+    const reason = `its command has exited with ${result.exitCode}, but the connection was lost before, so its input and output may be incomplete`;
     return { kind: 'failed', reason };
   } finally {
     closed.abort();

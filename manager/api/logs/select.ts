@@ -1,6 +1,7 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { LogSelector } from '../../../shared/gen/shoal/v1/logs.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** Resolves service names to ids. Throws ShoalError `not-found`, or `invalid-argument` for an empty selector. */
@@ -24,9 +25,10 @@ export function resolveSelector(view: ReadView, selector: LogSelector | undefine
 
 /**
  * Reports whether an assigned task matches. Terminated tasks match too, because their logs are often the ones needed.
+ * A one-off task has no log.
  */
 export function matches(selector: LogSelector, task: Task): boolean {
-  if (task.nodeId === '') return false;
+  if (task.nodeId === '' || isOneOff(task)) return false;
   return selector.serviceIds.includes(task.serviceId) || selector.taskIds.includes(task.id);
 }
 

@@ -131,7 +131,7 @@ test('parameters select lines, and invalid ones are rejected', async (t) => {
     ['stack=blog&service=shop_web', ''],
     ['service=shop_old&service=shop_web', 'abc'],
     ['task=task2', 'b'],
-    ['task=oneoff', 'd'],
+    ['task=oneoff', ''],
     ['', 400],
     ['task=', 400],
     ['stack=shop&grep=(', 400],

@@ -90,11 +90,7 @@ function creation(
     throw precondition(
       `service ${nameOf(service)} already has ${MAX_TASKS} one-off tasks: wait until one has finished`,
     );
-  const context = {
-    newId: () => id,
-    nowMs,
-    defaultLogDriver: view.cluster()?.spec?.defaultLogDriver,
-  };
+  const context = { newId: () => id, nowMs, defaultLogDriver: undefined };
   const step = renewed(newStepTask(context, draft, service, taskSpecOf(service, spec)), nowMs);
   const task = spec.allowSharedVolumes ? withSharedMounts(step) : step;
   const refusal = secondServerOf(view, task, spec.isReplicaCommand);
@@ -128,7 +124,8 @@ function taskSpecOf(service: Service, oneOff: OneOffSpec): TaskSpec {
   const task = stepTaskSpec(spec.task, step);
   const container = { ...(task.container ?? spec.task.container), tty, openStdin };
   checkContainerSpec(container);
-  return { ...task, container };
+  // Only the attached client receives the output, which can be a database dump or a secret.
+  return { ...task, container, logDriver: { name: 'none', options: {} } };
 }
 
 /** A node never creates a container for a task that is allowed to run, so the container has to exist first. */

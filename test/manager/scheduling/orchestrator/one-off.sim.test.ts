@@ -2,7 +2,9 @@
 import test, { type ExecutionContext } from 'ava';
 import { changeOneOffTask } from '../../../../manager/api/control/services/one-off-tasks.ts';
 import { serviceFailures } from '../../../../manager/api/control/services/service-failures.ts';
+import { tasksByNode } from '../../../../manager/api/logs/select.ts';
 import { grantStop } from '../../../../manager/safety/grant.ts';
+import { updateAction } from '../../../../manager/store/tables.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   ChangeOneOffTaskRequest,
@@ -144,4 +146,16 @@ test('the requests change no replica, and a job has no one-off tasks', async (t)
   await t.throwsAsync(change('create', 'a'.repeat(25), { service: 'job' }), {
     message: /it is a job/,
   });
+});
+
+test('a one-off task has no log, whatever log driver its service uses', async (t) => {
+  const { the, cluster, store, task, run } = await start(t);
+  const service = structuredClone(the.service);
+  Object.assign(service.spec?.task ?? {}, { logDriver: { name: 'local', options: { tag: 'a' } } });
+  await cluster.fixture.writer.write([updateAction('service', service)]);
+  const id = await run('shell');
+  t.deepEqual(task(id)?.spec?.logDriver, { name: 'none', options: {} });
+  const streamed = tasksByNode(store, { serviceIds: [service.id], taskIds: [id] }, () => true);
+  t.not(streamed.size, 0);
+  t.false([...streamed.values()].some((ids) => ids.has(id)));
 });
