@@ -34,3 +34,6 @@ addon_function take_descriptor;
 
 /* namespace-sockets.c */
 addon_function open_sockets, start_watcher, watch_nftables;
+
+/* overlay.c */
+addon_function is_opaque;

@@ -20,5 +20,6 @@ __attribute__((visibility("default"))) napi_value napi_register_module_v1(napi_e
   export_function(env, exports, "openSockets", open_sockets);
   export_function(env, exports, "startWatcher", start_watcher);
   export_function(env, exports, "watchNftables", watch_nftables);
+  export_function(env, exports, "isOpaque", is_opaque);
   return exports;
 }

@@ -36,7 +36,7 @@ import {
 } from '../types.ts';
 import { emptyDirectory } from './empty-directory.ts';
 import type { ImageLayers } from './image-layers.ts';
-import type { CopyOptions, FileSelection, LayerFiles, Root } from './layer-files.ts';
+import { type CopyOptions, type FileSelection, type LayerFiles, literal, type Root } from './layer-files.ts';
 import type { RemoteSources } from './remote-files.ts';
 import { type BuildSnapshots, type Draft, isChain } from './snapshots.ts';
 import type { StepMounter } from './step-mounts.ts';
@@ -283,7 +283,10 @@ export class BuildSteps implements Steps {
         const code = await mounts.use(
           step,
           work,
-          (from, path) => this.#rootOf(from, [path], work),
+          async (from, path) => ({
+            root: await this.#rootOf(from, [path], work),
+            ignore: ignoreOf(from, work.request),
+          }),
           (createMounts) =>
             runtime.run(step, work.request, draft, createMounts, work.onOutput, work.signal),
         );
@@ -425,11 +428,6 @@ function namesBy(directory: string, pattern: string): readonly string[] {
     });
   }
   return found.filter((path) => resolvePathIn([directory], path) !== undefined);
-}
-
-/** Escapes wildcard characters such as `*` in a path. */
-function literal(path: string): string {
-  return path.replace(/[*?[\\]/g, '\\$&');
 }
 
 function choiceOf(step: CopyStep, source: FileSource, request: BuildRequest): FileSelection {

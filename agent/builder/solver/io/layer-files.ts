@@ -166,6 +166,11 @@ export function mountArguments(mounts: readonly string[]): readonly string[] {
   return ['in', `${mounts.length / MOUNT_ARGS}`, ...mounts];
 }
 
+/** Escapes wildcard characters such as `*` in a path. */
+export function literal(path: string): string {
+  return path.replace(/[*?[\\]/g, '\\$&');
+}
+
 function listOf({ patterns, keepParents, ignore, exclude }: FileSelection): string {
   const lines = [
     ...ignore.map((pattern) => `g${pattern}`),

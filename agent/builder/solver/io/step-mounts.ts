@@ -1,4 +1,5 @@
 import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
@@ -9,15 +10,19 @@ import type { FilesFrom, RunMount, RunStep } from '../../plan-types.ts';
 import type { StepWork } from '../types.ts';
 import type { CacheMounts } from './cache-mounts.ts';
 import { emptyDirectory } from './empty-directory.ts';
-import type { LayerFiles, Root } from './layer-files.ts';
+import { type LayerFiles, literal, type Root } from './layer-files.ts';
 import { toolMount, viewOf } from './snapshots.ts';
 import type { StepMounts } from './step-runtime.ts';
 
-type RootOf = (from: FilesFrom, path: string) => Promise<Root>;
+/** Returns the files that a mount reads, and the .dockerignore patterns that apply to them. */
+type RootOf = (from: FilesFrom, path: string) => Promise<MountSource>;
+type MountSource = Readonly<{ root: Root; ignore: readonly string[] }>;
 type OfKind<Kind extends RunMount['kind']> = Extract<RunMount, { kind: Kind }>;
 
 /** The mounts and environment variables collected for one command. */
 type CollectedMounts = { outside: string[]; inside: OciMount[]; env: string[] };
+
+const UNCHANGED = { target: '/', owner: '', mode: '' };
 
 /** Sets up the mounts of `RUN --mount` and cleans them up after the command. */
 export class StepMounter {
@@ -25,7 +30,7 @@ export class StepMounter {
   readonly #files: LayerFiles;
   readonly #directory: string;
 
-  /** `directory` is an on-disk directory for writes to bind mounts, which are discarded after the command. */
+  /** `directory` is an on-disk directory for the files of bind mounts, which are discarded after the command. */
   constructor(caches: CacheMounts, files: LayerFiles, directory: string) {
     this.#caches = caches;
     this.#files = files;
@@ -72,16 +77,18 @@ export class StepMounter {
   ): Promise<void> {
     const { made, work, rootOf, cleanup } = to;
     switch (mount.kind) {
-      case 'bind':
-        return this.#bind(mount, hostPath, await rootOf(mount.from, mount.source), made, cleanup);
+      case 'bind': {
+        const source = await rootOf(mount.from, mount.source);
+        const root = await this.#withoutIgnored(source, mount.source, cleanup, work.signal);
+        return this.#bind(mount, hostPath, root, made, cleanup);
+      }
       case 'cache': {
         const fill = async (directory: string) => {
           if (mount.from === undefined) return;
           const draft = { mounts: [writable(directory)] };
-          const choice = { patterns: [mount.source], keepParents: false, ignore: [], exclude: [] };
-          const options = { target: '/', owner: '', mode: '' };
-          const root = await rootOf(mount.from, mount.source);
-          await this.#files.copy(root, choice, draft, options, work.signal);
+          const { root, ignore } = await rootOf(mount.from, mount.source);
+          const choice = { patterns: [mount.source], keepParents: false, ignore, exclude: [] };
+          await this.#files.copy(root, choice, draft, UNCHANGED, work.signal);
         };
         const cache = await this.#caches.acquire(mount, fill, work.signal);
         cleanup.defer(cache.release);
@@ -101,6 +108,22 @@ export class StepMounter {
       default:
         return unreachable(mount);
     }
+  }
+
+  /** Returns a root that has `path` without its ignored files, which an archive or a Git repository still contains. */
+  async #withoutIgnored(
+    { root, ignore }: MountSource,
+    path: string,
+    cleanup: AsyncDisposableStack,
+    signal: AbortSignal,
+  ): Promise<Root> {
+    if (ignore.length === 0) return root;
+    const folder = mkdtempSync(join(this.#directory, 'context-'));
+    cleanup.defer(() => rm(folder, { recursive: true, force: true }));
+    chmodSync(folder, 0o755);
+    const choice = { patterns: [literal(path)], keepParents: true, ignore, exclude: [] };
+    await this.#files.copy(root, choice, { mounts: [writable(folder)] }, UNCHANGED, signal);
+    return { folder };
   }
 
   async #bind(

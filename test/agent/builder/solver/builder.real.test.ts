@@ -547,6 +547,31 @@ test.serial(
   },
 );
 
+test.serial('a bind mount omits the files that .dockerignore excludes', async (t) => {
+  const folder = context({ '.env': 'E', 'a/b/kept': 'K', 'a/b/id.key': 'I', 'a/x.key': 'X' });
+  symlinkSync('a/b', join(folder, 'link'));
+  const request = { context: folderContext(folder), ignore: '.env\n**/*.key\n!a/x.key\n' };
+  const run = (options: string, command: string) =>
+    build(`FROM box:1\nRUN --mount=target=/m${options} ${command}`, request);
+  const files = 'find /m -type f | sort';
+  for (const [options, command, output] of [
+    ['', files, '/m/a/b/kept\n/m/a/x.key\n'],
+    [',source=a/b,rw', `touch /m/new; ${files}`, '/m/kept\n/m/new\n'],
+    [',source=link', files, '/m/kept\n'],
+    [',source=link/kept', 'cat /m', 'K'],
+    [',source=./a/../a/x.key', 'cat /m', 'X'],
+  ] as const)
+    t.is((await run(options, command)).output, output, options);
+  await t.throwsAsync(run(',source=.env', 'cat /m'), { message: /not found/ });
+});
+
+test.serial('users are not read from a directory that a later layer has replaced', async (t) => {
+  const steps = `FROM box:1
+  RUN mkdir -p /data/etc && echo old:x:5:5::/: > /data/etc/passwd && ln -sf /data/etc/passwd /etc/passwd
+  RUN rm -r /data && mkdir -p /data/etc`;
+  await t.throwsAsync(build(`${steps}\nUSER old\nRUN id`), { message: /unable to find user old/ });
+});
+
 test.serial(
   'cache mounts count toward the size of the build cache, and are measured again after each use',
   async (t) => {

@@ -2,6 +2,7 @@ import { lstatSync, readFileSync, readlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { isShoalError } from '../../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../../shared/gen/containerd/snapshots.ts';
+import { loadAddon } from '../../../../../shared/io/addon.ts';
 import { hangableMounts, hangableMountsIn } from '../../../../../shared/io/file-systems.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../../host/containerd/io/snapshot-files.ts';
@@ -157,12 +158,11 @@ export function resolvePathIn(layers: readonly string[], path: string): string |
 
 /**
  * Resolves a path in the union of `layers`, one component at a time, so that an absolute symlink cannot escape to the
- * host. Opaque directories are not detected, because Node cannot read extended attributes. A file in such a directory
- * may therefore come from a lower layer.
+ * host.
  */
 function follow(layers: readonly string[], path: string): (Found & { inside: string }) | undefined {
   let left = path.split('/').filter(Boolean);
-  let done: string[] = [];
+  let done: Readonly<{ name: string; merged: readonly string[] }>[] = [];
   let links = 0;
   while (left.length > 0) {
     const [name = '', ...rest] = left;
@@ -172,8 +172,8 @@ function follow(layers: readonly string[], path: string): (Found & { inside: str
       done.pop();
       continue;
     }
-    const inside = [...done, name].join('/');
-    const found = find(layers, inside);
+    const inside = [...done.map((parent) => parent.name), name].join('/');
+    const found = find(done.at(-1)?.merged ?? layers, name);
     if (found === undefined) return undefined;
     if (found.kind === 'link') {
       links += 1;
@@ -185,39 +185,40 @@ function follow(layers: readonly string[], path: string): (Found & { inside: str
     }
     if (left.length === 0) return { ...found, inside };
     if (found.kind !== 'folder') return undefined;
-    done.push(name);
+    done.push({ name, merged: found.merged });
   }
   return undefined;
 }
 
-type Found = Readonly<{ kind: 'file' | 'folder' | 'link'; path: string; sizeBytes: number }>;
+type Found =
+  | Readonly<{ kind: 'file'; path: string; sizeBytes: number }>
+  | Readonly<{ kind: 'link'; path: string }>
+  | Readonly<{ kind: 'folder'; merged: readonly string[] }>;
 
-function find(layers: readonly string[], relative: string): Found | undefined {
-  for (const layer of layers) {
-    const parents = parentsIn(layer, relative);
-    if (parents === 'absent') continue;
-    if (parents === 'hidden') return undefined;
-    const path = join(layer, relative);
+/**
+ * Looks up an entry of a directory, given the paths of that directory in the layers that it consists of. Any other file
+ * type than a directory hides the lower layers, so the kernel never follows a symlink in a parent.
+ */
+function find(directories: readonly string[], name: string): Found | undefined {
+  const merged: string[] = [];
+  for (const directory of directories) {
+    const path = join(directory, name);
     const stat = lstatSync(path, { throwIfNoEntry: false });
     if (stat === undefined) continue;
-    if (stat.isSymbolicLink()) return { kind: 'link', path, sizeBytes: 0 };
-    if (stat.isDirectory()) return { kind: 'folder', path, sizeBytes: 0 };
+    if (stat.isDirectory()) {
+      merged.push(path);
+      if (directory === directories.at(-1) || isOpaque(path)) break;
+      continue;
+    }
+    if (merged.length > 0) break;
+    if (stat.isSymbolicLink()) return { kind: 'link', path };
     if (stat.isFile()) return { kind: 'file', path, sizeBytes: stat.size };
     return undefined; // A whiteout (character device 0:0) or another special file.
   }
-  return undefined;
+  return merged.length > 0 ? { kind: 'folder', merged } : undefined;
 }
 
-/**
- * Checks that all parents of a path are directories in this layer. Any other file type hides the path in this layer and
- * all lower ones. If the kernel followed a symlink in a parent, it could escape to the host.
- */
-function parentsIn(layer: string, relative: string): 'folders' | 'absent' | 'hidden' {
-  const parts = relative.split('/').slice(0, -1);
-  for (let length = 1; length <= parts.length; length += 1) {
-    const stat = lstatSync(join(layer, ...parts.slice(0, length)), { throwIfNoEntry: false });
-    if (stat === undefined) return 'absent';
-    if (!stat.isDirectory()) return 'hidden';
-  }
-  return 'folders';
+/** Reports whether a directory replaces the directories of the lower layers. Node cannot read extended attributes. */
+function isOpaque(path: string): boolean {
+  return loadAddon<{ isOpaque(path: string): number }>().isOpaque(path) === 1;
 }
