@@ -79,8 +79,7 @@ export class StepMounter {
     switch (mount.kind) {
       case 'bind': {
         const source = await rootOf(mount.from, mount.source);
-        const root = await this.#withoutIgnored(source, mount.source, cleanup, work.signal);
-        return this.#bind(mount, hostPath, root, made, cleanup);
+        return this.#bind(mount, hostPath, source, made, cleanup, work.signal);
       }
       case 'cache': {
         const fill = async (directory: string) => {
@@ -110,33 +109,35 @@ export class StepMounter {
     }
   }
 
-  /** Returns a root that has `path` without its ignored files, which an archive or a Git repository still contains. */
+  /** Copies `path` without its ignored files, which an archive or a Git repository still contains. Returns the new root. */
   async #withoutIgnored(
     { root, ignore }: MountSource,
     path: string,
     cleanup: AsyncDisposableStack,
     signal: AbortSignal,
-  ): Promise<Root> {
-    if (ignore.length === 0) return root;
-    const folder = mkdtempSync(join(this.#directory, 'context-'));
-    cleanup.defer(() => rm(folder, { recursive: true, force: true }));
-    chmodSync(folder, 0o755);
-    const choice = { patterns: [literal(path)], keepParents: true, ignore, exclude: [] };
-    await this.#files.copy(root, choice, { mounts: [writable(folder)] }, UNCHANGED, signal);
-    return { folder };
+  ): Promise<string> {
+    const directory = mkdtempSync(join(this.#directory, 'context-'));
+    cleanup.defer(() => rm(directory, { recursive: true, force: true }));
+    chmodSync(directory, 0o755);
+    const choice = { patterns: [literal(path) || '.'], keepParents: true, ignore, exclude: [] };
+    await this.#files.copy(root, choice, { mounts: [writable(directory)] }, UNCHANGED, signal);
+    return directory;
   }
 
   async #bind(
     { source, target, isWritable }: OfKind<'bind'>,
     hostPath: string,
-    root: Root,
+    from: MountSource,
     collected: CollectedMounts,
     cleanup: AsyncDisposableStack,
+    signal: AbortSignal,
   ): Promise<void> {
-    const layers = 'folder' in root ? [root.folder] : root.layers;
+    const all = 'folder' in from.root ? [from.root.folder] : from.root.layers;
     const isWhole = source.split('/').every((part) => part === '' || part === '.');
-    const inside = isWhole ? '' : resolvePathIn(layers, source);
+    const inside = isWhole ? '' : resolvePathIn(all, source);
     if (inside === undefined) throw new ShoalError('invalid-argument', `"${source}": not found`);
+    const layers =
+      from.ignore.length === 0 ? all : [await this.#withoutIgnored(from, inside, cleanup, signal)];
     mkdirSync(hostPath);
     if (!isWritable) collected.outside.push(...toolMount(viewOf(layers), hostPath));
     else {

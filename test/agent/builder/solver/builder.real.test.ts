@@ -548,8 +548,9 @@ test.serial(
 );
 
 test.serial('a bind mount omits the files that .dockerignore excludes', async (t) => {
-  const folder = context({ '.env': 'E', 'a/b/kept': 'K', 'a/b/id.key': 'I', 'a/x.key': 'X' });
+  const folder = context({ '.env': 'E', 'a/b/kept': 'K', 'a/b/id.key': 'I', 'a/x.key': 'X', 'keys/y.key': 'Y' });
   symlinkSync('a/b', join(folder, 'link'));
+  symlinkSync('.env', join(folder, 'alias'));
   const request = { context: folderContext(folder), ignore: '.env\n**/*.key\n!a/x.key\n' };
   const run = (options: string, command: string) =>
     build(`FROM box:1\nRUN --mount=target=/m${options} ${command}`, request);
@@ -557,12 +558,14 @@ test.serial('a bind mount omits the files that .dockerignore excludes', async (t
   for (const [options, command, output] of [
     ['', files, '/m/a/b/kept\n/m/a/x.key\n'],
     [',source=a/b,rw', `touch /m/new; ${files}`, '/m/kept\n/m/new\n'],
+    [',source=keys', 'ls -A /m', ''],
     [',source=link', files, '/m/kept\n'],
     [',source=link/kept', 'cat /m', 'K'],
     [',source=./a/../a/x.key', 'cat /m', 'X'],
   ] as const)
     t.is((await run(options, command)).output, output, options);
-  await t.throwsAsync(run(',source=.env', 'cat /m'), { message: /not found/ });
+  for (const source of ['.env', 'alias', 'link/id.key'])
+    await t.throwsAsync(run(`,source=${source}`, 'cat /m'), { message: /not found/ }, source);
 });
 
 test.serial('users are not read from a directory that a later layer has replaced', async (t) => {
