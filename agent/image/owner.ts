@@ -1,25 +1,11 @@
 // Operators without the hosts permission can build and upload images. Everything that they store belongs to an owner,
 // which is derived from their scope. An owner's images have names that no other owner and no registry can have.
-import type { Caller } from '../../shared/access/caller.ts';
-import { can } from '../../shared/access/can.ts';
+import { OWNERS_DOMAIN } from '../../shared/access/io/image-owner.ts';
 import { parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
-import { sha256 } from './io/digest.ts';
 import type { NewNames } from './types.ts';
 
-/** RFC 2606 reserves the top-level domain, so these names never hide an image of a registry. */
-const DOMAIN = 'scope.invalid';
 const ID_DIGITS = 12;
-
-/** Returns the owner of a caller's images, or undefined for a caller who can use all images of the host. */
-export function ownerOf(caller: Caller): string | undefined {
-  if (can(caller, 'use', { kind: 'host', name: '', labels: {} })) return undefined;
-  // A token that repeats the limit of its user has the same scope as the user.
-  const limits = caller.scope.map(({ prefixes, labels }) =>
-    JSON.stringify([prefixes.toSorted(), labels.toSorted()]),
-  );
-  return shortId(sha256([...new Set(limits)].sort().join()));
-}
 
 /** Returns the repository in which an owner's image is stored. Throws `invalid-argument` for an invalid name. */
 export function ownedRepository(owner: string | undefined, repository: string): string {
@@ -27,7 +13,7 @@ export function ownedRepository(owner: string | undefined, repository: string): 
   if (digest !== undefined || (tag !== undefined && repository.endsWith(`:${tag}`))) {
     throw new ShoalError('invalid-argument', `repository ${repository} must have no tag or digest`);
   }
-  return owner === undefined ? repository : `${DOMAIN}/${owner}/${path.split('/').at(-1)}`;
+  return owner === undefined ? repository : `${OWNERS_DOMAIN}/${owner}/${path.split('/').at(-1)}`;
 }
 
 /** Returns the name of a service's image. The tag is derived from the ID, so only a changed image restarts tasks. */
@@ -42,7 +28,7 @@ export function referencesOf(names: NewNames): readonly string[] {
 
 /** Returns the name of a base image that an owner's build pulled. */
 export function baseImageName(owner: string, imageId: string): string {
-  return contentName(`${DOMAIN}/${owner}/base/image`, imageId);
+  return contentName(`${OWNERS_DOMAIN}/${owner}/base/image`, imageId);
 }
 
 /**
@@ -50,7 +36,7 @@ export function baseImageName(owner: string, imageId: string): string {
  * them for any image that a service refers to.
  */
 export function isOwnedBy(owner: string, name: string): boolean {
-  return name.startsWith(`${DOMAIN}/${owner}/`) && !name.includes('@');
+  return name.startsWith(`${OWNERS_DOMAIN}/${owner}/`) && !name.includes('@');
 }
 
 function shortId(digest: string): string {

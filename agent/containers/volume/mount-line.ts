@@ -1,10 +1,9 @@
 import { parseIp } from '../../../shared/model/network/cidr.ts';
+import { withoutCredentials } from '../../../shared/model/volume/option-credentials.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
 
 /** The parameters for mounting a volume's device. */
 export type MountRequest = Readonly<{ type: string; device: string; options: string }>;
-
-const CREDENTIALS = /(^|[^\w])(user|username|pass|password|password2)=[^,]*/g;
 
 /** Returns the mount parameters, or undefined if the volume is a plain directory. */
 export function mountRequest(options: VolumeOptions): MountRequest | undefined {
@@ -42,11 +41,6 @@ export function mountLine({ type, device, options }: MountRequest, target: strin
   return `${fields.join(' ')} 0 0\n`;
 }
 
-/** Redacts user names and passwords from mount options or from a message that contains them. */
-export function withoutCredentials(options: string): string {
-  return options.replace(CREDENTIALS, '$1$2=********');
-}
-
 /** Returns Docker's mount error message, with the reason that `mount` printed. */
 export function mountFailure(request: MountRequest, target: string, printed: string): string {
   const { device, type, options } = request;
@@ -57,5 +51,5 @@ export function mountFailure(request: MountRequest, target: string, printed: str
     .replace('mount(2) system call failed: ', '')
     .replace(/\.$/, '');
   const data = options === '' ? '' : `, data: ${withoutCredentials(options)}`;
-  return `error while mounting volume '${target}': failed to mount local volume: mount ${device}:${target}, type: ${type}${data}: ${withoutCredentials(reason) || 'no reason was given'}`;
+  return `error while mounting volume '${target}': failed to mount local volume: mount ${withoutCredentials(device)}:${target}, type: ${type}${data}: ${withoutCredentials(reason) || 'no reason was given'}`;
 }

@@ -63,6 +63,7 @@ import { authorizeFields } from './permissions/authorize.ts';
 import { checkPermission, nameless, subjectOf } from './permissions/method-permissions.ts';
 import type { NodeListeners } from './permissions/rules.ts';
 import { authorizeTransfer } from './permissions/transfers.ts';
+import { concealed, concealedCluster, concealedTask } from './reads/conceal.ts';
 import type { VisibilityFilter } from './reads/list.ts';
 import { claimsPorts } from './services/services.ts';
 import { dropsRecord } from './volumes/volumes.ts';
@@ -109,25 +110,40 @@ export class AuthorizedControl {
 
   async get(request: GetRequest, signal?: AbortSignal): Promise<GetResponse> {
     const found = await this.#deps.control.get(request, signal);
-    if (found.object !== undefined) this.#check('read', found.object);
-    return found;
+    if (found.object === undefined) return found;
+    this.#check('read', found.object);
+    return { ...found, object: concealed(this.#caller, found.object) };
   }
 
   /** Omits objects that the caller is not allowed to read. */
   listChunks(request: ListRequest, signal?: AbortSignal): Promise<Iterable<Buffer>> {
-    return this.#deps.control.listChunks(request, signal, this.#canRead());
+    const conceal = (object: StoreObject) => concealed(this.#caller, object);
+    return this.#deps.control.listChunks(request, signal, this.#canRead(), conceal);
   }
 
   taskSummary(signal?: AbortSignal): Promise<GetTaskSummaryResponse> {
     return this.#deps.control.taskSummary(signal, this.#canRead());
   }
 
-  taskPage(request: GetTaskPageRequest, signal?: AbortSignal): Promise<GetTaskPageResponse> {
-    return this.#deps.control.taskPage(request, signal, this.#canRead());
+  async taskPage(request: GetTaskPageRequest, signal?: AbortSignal): Promise<GetTaskPageResponse> {
+    const page = await this.#deps.control.taskPage(request, signal, this.#canRead());
+    return { ...page, tasks: page.tasks.map((task) => concealedTask(this.#caller, task)) };
   }
 
   watch(request: WatchRequest, signal: AbortSignal): AsyncIterable<WatchChunk> {
-    return this.#deps.control.watch(request, signal, this.#canRead());
+    const chunks = this.#deps.control.watch(request, signal, this.#canRead());
+    return this.#caller.role === 'admin' ? chunks : this.#concealedEvents(chunks);
+  }
+
+  async *#concealedEvents(chunks: AsyncIterable<WatchChunk>): AsyncGenerator<WatchChunk> {
+    for await (const chunk of chunks) {
+      const events = chunk.events.map((event) => ({
+        ...event,
+        object: event.object && concealed(this.#caller, event.object),
+        previous: event.previous && concealed(this.#caller, event.previous),
+      }));
+      yield { ...chunk, events };
+    }
   }
 
   async create(request: CreateRequest, signal?: AbortSignal): Promise<StoreObject> {
@@ -181,7 +197,8 @@ export class AuthorizedControl {
   async getCluster(request?: GetClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {
     const info = await this.#deps.control.getCluster(request, signal);
     if (can(this.#caller, 'change', nameless('cluster'))) return info;
-    return { ...info, workerToken: '', managerToken: '' };
+    const cluster = info.cluster && concealedCluster(info.cluster);
+    return { ...info, cluster, workerToken: '', managerToken: '' };
   }
 
   updateCluster(request: UpdateClusterRequest, signal?: AbortSignal): Promise<ClusterInfo> {

@@ -178,14 +178,20 @@ export class Control {
     request: ListRequest,
     signal?: AbortSignal,
     isVisible?: VisibilityFilter,
+    conceal = (object: StoreObject) => object,
   ): Promise<Iterable<Buffer>> {
     const { kind, maxCount, sorted, ...rest } = await this.#find(request, signal, isVisible);
     const status = kind === 'node' ? this.#deps.consensus.status() : undefined;
     // Encoded nodes are not cached, because their leader and reachability fields do not come from the store.
     const isCached = kind !== 'node' && maxCount <= (kind === 'task' ? MAX_CACHED_TASKS : Infinity);
     const entries = Iterator.from(sorted).map((object) => {
-      const shown = () => this.#redacted(toStoreObject(kind, object), status);
-      return isCached ? this.#encoded.entryOf(object, shown) : encodeEntry(shown());
+      const stored = toStoreObject(kind, object);
+      const visible = conceal(stored);
+      const shown = () => this.#redacted(visible, status);
+      // All callers share the cache.
+      return isCached && visible === stored
+        ? this.#encoded.entryOf(object, shown)
+        : encodeEntry(shown());
     });
     return listChunks({ entries, ...rest });
   }

@@ -23,6 +23,7 @@ import { planChanges, storageInQuestion } from '../../../shared/project/plan/pla
 import { rotatedSecrets } from '../../../shared/project/plan/rotated-secrets.ts';
 import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
 import { localEnd, transferDenial } from '../../api/control/permissions/transfers.ts';
+import { concealedSpec } from '../../api/control/reads/conceal.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
@@ -107,7 +108,7 @@ export function factsFor(
     rotatedSecrets: [...rotatedAmong(view, entries)],
     earlierSpecs: earlier
       .filter(({ spec }) => updated.has(spec?.name ?? ''))
-      .map((one) => ({ ...one, spec: redactServiceSpec(one.spec) })),
+      .map((one) => ({ ...one, spec: concealedSpec(caller, redactServiceSpec(one.spec)) })),
     envFiles: undefined,
     formerVolumes: [],
     deniedSources: deniedAmong(view, caller, entries),

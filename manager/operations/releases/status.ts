@@ -4,6 +4,7 @@ import { type Release, ReleaseAuthor } from '../../../shared/gen/shoal/v1/object
 import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
 import { isOpen } from '../../../shared/project/wait/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
+import { concealedSpec } from '../../api/control/reads/conceal.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
@@ -53,7 +54,7 @@ export function statusOf(
         .filter(({ name, running }) => changed.has(name) && running.length > 0)
         .map((state) => ({ ...state, text: `${state.text} and being monitored` }));
   const specs = (withSpecs ? services : []).flatMap(({ name, specId }) => {
-    const spec = redactServiceSpec(specOf(view, specId));
+    const spec = concealedSpec(caller, redactServiceSpec(specOf(view, specId)));
     return spec ? [[name, spec] as const] : [];
   });
   const isOwnMessage =

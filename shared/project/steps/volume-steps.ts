@@ -7,11 +7,11 @@ import { STACK_LABEL } from '../../labels/names.ts';
 import { sameValue } from '../../model/equal.ts';
 import { isAutoReplicated } from '../../model/volume/auto-replication.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
+import { MASK } from '../../model/volume/option-credentials.ts';
 import type { Stack } from '../compose/stack.ts';
 import type { Step } from './steps.ts';
 
 /** The API shows this text in place of a password, so such a value cannot be compared. */
-const REDACTED = '********';
 
 export type VolumeSteps = Readonly<{ steps: readonly Step[]; notes: readonly string[] }>;
 
@@ -93,7 +93,7 @@ function checkFixedSettings(wanted: ClusterVolumeBody, live: ClusterVolumeBody):
   const [ours, theirs] = [fixedSettings(wanted), fixedSettings(live)];
   const changed = [...new Set([...ours.keys(), ...theirs.keys()])].filter((key) => {
     const current = theirs.get(key);
-    return !sameValue(ours.get(key), current) && !String(current).includes(REDACTED);
+    return !sameValue(ours.get(key), current) && !String(current).includes(MASK);
   });
   if (changed.length === 0) return;
   throw new ShoalError(

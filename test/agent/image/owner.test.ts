@@ -1,6 +1,7 @@
 import test from 'ava';
-import { isOwnedBy, ownedRepository, ownerOf } from '../../../agent/image/owner.ts';
+import { isOwnedBy, ownedRepository } from '../../../agent/image/owner.ts';
 import { type Caller, SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { ownerOf } from '../../../shared/access/io/image-owner.ts';
 
 const operator = (...limits: string[][]): Caller => ({
   ...SOCKET_CALLER,

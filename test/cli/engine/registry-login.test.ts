@@ -25,6 +25,8 @@ test('requests that refer to an image are recognized by their path and body', (t
   const body = { TaskTemplate: { ContainerSpec: { Image: 'a/b:1' } } };
   t.is(imageOfCall('/distribution/a/b:1/json', undefined), 'a/b:1');
   t.is(imageOfCall('/distribution/a/b:1/json?lookup=digest', undefined), 'a/b:1');
+  t.is(imageOfCall('/images/a/b:1/signatures', undefined), 'a/b:1');
+  t.is(imageOfCall('/images/a/b:1/verify', undefined), 'a/b:1');
   t.is(imageOfCall('/services/create', body), 'a/b:1');
   t.is(imageOfCall('/services/x/update?version=3', body), 'a/b:1');
   t.is(imageOfCall('/networks/create', {}), undefined);

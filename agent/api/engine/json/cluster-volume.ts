@@ -27,11 +27,11 @@ import {
   texts,
   via,
 } from '../../../../shared/json/codec.ts';
-import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
+import {
+  maskedOptions,
+  withoutCredentials,
+} from '../../../../shared/model/volume/option-credentials.ts';
 import { metaFields, rfc3339 } from './meta.ts';
-
-/** Keys of driver options and contexts whose values are not shown. */
-const PASSWORD_KEY = /(password|secret|token)$/i;
 
 type FileSystem = Pick<VolumeAccessMode, 'fsType' | 'mountFlags'>;
 type WireAccess = Pick<VolumeAccessMode, 'scope' | 'sharing'> & {
@@ -144,7 +144,7 @@ export function clusterVolumeJson(volume: Volume, claims: readonly VolumeClaim[]
     Labels: hasKeys(spec.labels) ? spec.labels : null,
     Mountpoint: '',
     Name: spec.name,
-    Options: hasKeys(spec.driverOptions) ? redacted(spec.driverOptions) : null,
+    Options: hasKeys(spec.driverOptions) ? maskedOptions(spec.driverOptions) : null,
     Scope: 'global',
   };
 }
@@ -173,7 +173,7 @@ function claimJson({ nodeId, state, publishContext, problem }: VolumeClaim) {
   return {
     NodeID: nodeId,
     State: PUBLISH_STATES[state],
-    ...(hasKeys(publishContext) && { PublishContext: redacted(publishContext) }),
+    ...(hasKeys(publishContext) && { PublishContext: maskedOptions(publishContext) }),
     // Not in Docker's API.
     ...(problem !== '' && { Problem: problem }),
   };
@@ -182,7 +182,7 @@ function claimJson({ nodeId, state, publishContext, problem }: VolumeClaim) {
 function infoJson({ capacityBytes, context, volumeId, accessible }: VolumeInfo) {
   return {
     ...(capacityBytes > 0 && { CapacityBytes: capacityBytes }),
-    ...(hasKeys(context) && { VolumeContext: redacted(context) }),
+    ...(hasKeys(context) && { VolumeContext: maskedOptions(context) }),
     VolumeID: volumeId,
     ...(accessible.length > 0 && { AccessibleTopology: topologies.encode(accessible) }),
   };
@@ -227,15 +227,6 @@ function copyStateJson(NodeID: string, state: ReplicationCopyState | undefined) 
       Resync: { RemainingBytes: resyncBytes, TotalBytes: resyncTotalBytes },
     }),
   };
-}
-
-function redacted(options: Readonly<Record<string, string>>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(options).map(([name, value]) => [
-      name,
-      PASSWORD_KEY.test(name) ? '********' : withoutCredentials(value),
-    ]),
-  );
 }
 
 function hasKeys(map: object): boolean {

@@ -1,6 +1,6 @@
 import { ANONYMOUS_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { withoutCredentials } from '../../../../shared/model/volume/option-credentials.ts';
 import { isOutdated } from '../../../containers/volume/copy-choice.ts';
-import { withoutCredentials } from '../../../containers/volume/mount-line.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { rfc3339 } from './meta.ts';
 

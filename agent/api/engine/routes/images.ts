@@ -1,3 +1,4 @@
+import { ownerOf } from '../../../../shared/access/io/image-owner.ts';
 import { Channel } from '../../../../shared/async/channel.ts';
 import {
   familiarName,
@@ -8,7 +9,7 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import { applyChanges } from '../../../builder/language/changes.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import type { Platform } from '../../../image/manifest.ts';
-import { isOwnedBy, ownerOf } from '../../../image/owner.ts';
+import { isOwnedBy } from '../../../image/owner.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image, ImageProgress, RegistryAuth } from '../../../image/types.ts';
 import { matchesPlatform } from '../../../image/variants.ts';

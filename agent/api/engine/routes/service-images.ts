@@ -1,5 +1,7 @@
 // Builds and uploads of the images of services. Unlike Docker's routes, these transfer only what the host lacks, choose the
 // image's tag, and are open to operators without the hosts permission.
+
+import { ownerOf } from '../../../../shared/access/io/image-owner.ts';
 import {
   BUILD_PATH,
   CHUNKS_FULL_STATUS,
@@ -19,7 +21,7 @@ import {
   framedChunks,
 } from '../../../builder/context/io/chunked-context.ts';
 import { decompressed } from '../../../image/io/decompress.ts';
-import { contentName, ownedRepository, ownerOf } from '../../../image/owner.ts';
+import { contentName, ownedRepository } from '../../../image/owner.ts';
 import type { ServiceImageName, StoredImage } from '../../../image/types.ts';
 import { type Call, empty, HttpError, json, notSupported, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';

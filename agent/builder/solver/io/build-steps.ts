@@ -36,7 +36,13 @@ import {
 } from '../types.ts';
 import { emptyDirectory } from './empty-directory.ts';
 import type { ImageLayers } from './image-layers.ts';
-import { type CopyOptions, type FileSelection, type LayerFiles, literal, type Root } from './layer-files.ts';
+import {
+  type CopyOptions,
+  type FileSelection,
+  type LayerFiles,
+  literal,
+  type Root,
+} from './layer-files.ts';
 import type { RemoteSources } from './remote-files.ts';
 import { type BuildSnapshots, type Draft, isChain } from './snapshots.ts';
 import type { StepMounter } from './step-mounts.ts';

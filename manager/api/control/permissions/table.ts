@@ -113,6 +113,7 @@ import type { PlacementRules } from '../../../model/services/placement-labels.ts
 import type { RebalanceLabel } from '../../../model/services/rebalance-labels.ts';
 import { capturedAuthentication } from './forward-auth.ts';
 import { logDriver, logOptions, subnet, sysctls, ulimit } from './hosts.ts';
+import { image } from './images.ts';
 import { capturedConnections, clusterSecret, metricSource, sourceSecret } from './managers.ts';
 import { aliases, hostname, serviceName } from './network-names.ts';
 import {
@@ -311,7 +312,7 @@ export const MOUNT: OfService<Mount> = {
 
 const CONTAINER: OfService<ContainerSpec> = {
   // A new image does not inherit the stored registry credentials of another repository. See ../services/registry-login.ts.
-  image: workload,
+  image,
   registryAuth: own,
   labels: keys(
     'label',
@@ -499,7 +500,7 @@ export const SERVICE: OfService<ServiceSpec> = {
   autoscale: AUTOSCALE,
   preStart: {
     steps: {
-      image: workload,
+      image,
       command: workload,
       args: workload,
       env: workload,

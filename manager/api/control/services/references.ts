@@ -15,6 +15,7 @@ import { invalid, precondition } from '../../../model/errors.ts';
 import { secretData } from '../../../model/secret-data.ts';
 import { publishedPorts } from '../../../store/indexes.ts';
 import type { ReadView } from '../../../store/types.ts';
+import type { InScope } from '../ingress/routes.ts';
 
 /**
  * Returns the spec with networks resolved to ids, and with secrets and configs resolved to both id and name. Throws a
@@ -198,7 +199,12 @@ export function sourceSecrets(spec: ServiceSpec): Map<string, string> {
  * Rejects ports that conflict with another service. An ingress port is open on every node, so it cannot be shared. Two
  * services can share a host-mode port, because the scheduler places their tasks on different nodes.
  */
-export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: string): void {
+export function checkPortConflicts(
+  view: ReadView,
+  spec: ServiceSpec,
+  ownId: string,
+  inScope?: InScope,
+): void {
   const ports = spec.endpoint?.ports ?? [];
   if (ports.some(({ publishMode }) => publishMode === 'ingress') && !ingressExists(view)) {
     throw precondition('service needs ingress network, but no ingress network is present');
@@ -216,9 +222,11 @@ export function checkPortConflicts(view: ReadView, spec: ServiceSpec, ownId: str
       if (shared) continue;
       const portKind =
         otherPort.publishMode === 'host' ? 'a host-published port' : 'an ingress port';
-      throw invalid(
-        `port '${ownPort.publishedPort}' is already in use by service '${other.spec?.name}' (${other.id}) as ${portKind}`,
-      );
+      const user =
+        inScope?.(other.spec) === false
+          ? 'another service'
+          : `service '${other.spec?.name}' (${other.id})`;
+      throw invalid(`port '${ownPort.publishedPort}' is already in use by ${user} as ${portKind}`);
     }
   }
 }

@@ -293,7 +293,7 @@ function validateService(
   const unrestored = unrestoredMount(view, resolved, stored);
   if (unrestored !== undefined) throw precondition(unrestored);
   checkExecLimits(view, resolved, stored?.spec);
-  checkPortConflicts(view, resolved, ownId);
+  checkPortConflicts(view, resolved, ownId, inScope);
   checkRoutes(view, resolved, stored, inScope);
   checkCertificateSecrets(deps, resolved, stored);
   return resolved;

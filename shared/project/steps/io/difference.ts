@@ -1,5 +1,6 @@
 import { diffLines } from 'diff/lib/diff/line.js';
 import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
+import { maskedOptions, withoutCredentials } from '../../../model/volume/option-credentials.ts';
 import { yamlText } from '../../compose/io/yaml.ts';
 import { writableMeanings } from '../../compose/meaning.ts';
 import { isTree, type Tree } from '../../compose/reader.ts';
@@ -62,13 +63,14 @@ function lineDifference(files: readonly [before: Tree, after: Tree]): readonly D
   );
   if (before === after) return [];
   const parts = partsOf(linesOf(before), linesOf(after));
-  const [inBefore, inAfter] = [variableDetector(), variableDetector()];
+  const isVariable = blockDetector(/^[ -]*environment:$/);
+  const isOption = blockDetector(/^ *(driver_opts|options):$/);
   const all = parts.flatMap(({ kind, texts }, at): readonly DifferenceLine[] => {
-    const isVariable = (text: string) =>
-      [kind !== 'added' && inBefore(text), kind !== 'removed' && inAfter(text)].includes(true);
-    const lines = texts
+    const lines = texts.map((text): DifferenceLine => {
+      const shown = isOption(text, kind) ? maskedOption(text) : text;
       // Without their values, the unchanged variables are no useful context.
-      .map((text): DifferenceLine => (isVariable(text) && kind === 'same' ? GAP : { kind, text }));
+      return isVariable(text, kind) && kind === 'same' ? GAP : { kind, text: shown };
+    });
     if (kind !== 'same') return lines;
     const head = at === 0 ? 0 : CONTEXT;
     const tail = at === parts.length - 1 ? 0 : CONTEXT;
@@ -103,13 +105,26 @@ function partsOf(before: readonly string[], after: readonly string[]): Part[] {
   return parts;
 }
 
-/** Returns a function that is called with each line of a file, and reports whether the line is part of an `environment`. */
-function variableDetector(): (line: string) => boolean {
+/** Masks the credentials in a line with an option of a volume or log driver. */
+function maskedOption(line: string): string {
+  const [, key, value = ''] = /^(.*?): (.*)$/.exec(line) ?? [];
+  if (key === undefined) return withoutCredentials(line);
+  return `${key}: ${maskedOptions({ [key]: value })[key]}`;
+}
+
+/** Returns a function that is called with each line of a diff, and reports whether the line is nested below `key`. */
+function blockDetector(key: RegExp): (line: string, kind: Part['kind']) => boolean {
+  const [inBefore, inAfter] = [fileBlockDetector(key), fileBlockDetector(key)];
+  return (line, kind) =>
+    [kind !== 'added' && inBefore(line), kind !== 'removed' && inAfter(line)].includes(true);
+}
+
+function fileBlockDetector(key: RegExp): (line: string) => boolean {
   let keyDepth: number | undefined;
   return (line) => {
     const depth = line.search(/[^ -]/);
     if (keyDepth !== undefined && (depth < 0 || depth > keyDepth)) return true;
-    keyDepth = /^[ -]*environment:$/.test(line) ? depth : undefined;
+    keyDepth = key.test(line) ? depth : undefined;
     return false;
   };
 }

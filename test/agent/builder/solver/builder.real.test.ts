@@ -548,7 +548,13 @@ test.serial(
 );
 
 test.serial('a bind mount omits the files that .dockerignore excludes', async (t) => {
-  const folder = context({ '.env': 'E', 'a/b/kept': 'K', 'a/b/id.key': 'I', 'a/x.key': 'X', 'keys/y.key': 'Y' });
+  const folder = context({
+    '.env': 'E',
+    'a/b/kept': 'K',
+    'a/b/id.key': 'I',
+    'a/x.key': 'X',
+    'keys/y.key': 'Y',
+  });
   symlinkSync('a/b', join(folder, 'link'));
   symlinkSync('.env', join(folder, 'alias'));
   const request = { context: folderContext(folder), ignore: '.env\n**/*.key\n!a/x.key\n' };

@@ -4,9 +4,9 @@ import {
   mountLine,
   mountRequest,
   serverName,
-  withoutCredentials,
   withServerAddress,
 } from '../../../../agent/containers/volume/mount-line.ts';
+import { withoutCredentials } from '../../../../shared/model/volume/option-credentials.ts';
 
 /** Returns the server name and the mount line after that name is resolved to `address`. */
 function line(type: string, device: string, o: string, address = '192.0.2.1') {

@@ -547,3 +547,22 @@ test('a value that cannot fit into a service is rejected with its location', (t)
     );
   }
 });
+
+test('a diff shows that a credential in the options of a driver changes, but not its value', (t) => {
+  const withPassword = (password: string) =>
+    stackOf(`
+services:
+  web:
+    image: web
+    volumes: ["data:/data"]
+    logging: {driver: splunk, options: {splunk-url: "https://a.example", splunk-token: ${password}}}
+volumes:
+  data: {driver_opts: {type: cifs, device: //nas/a, o: "username=ann,password=${password},vers=3"}}
+`);
+  const lines = differenceOf(withPassword('hush1'), withPassword('hush2'), 'shop');
+  t.notRegex(JSON.stringify(lines), /hush/);
+  t.deepEqual(
+    lines.filter(({ kind }) => kind === 'added').map(({ text }) => text.trim()),
+    ['splunk-token: ********', 'o: username=********,password=********,vers=3'],
+  );
+});

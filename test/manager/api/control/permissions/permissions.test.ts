@@ -4,9 +4,14 @@ import { AuthorizedControl } from '../../../../../manager/api/control/authorized
 import { own, type Table } from '../../../../../manager/api/control/permissions/rules.ts';
 import { createAction } from '../../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
+import { ownerOf } from '../../../../../shared/access/io/image-owner.ts';
 import type { Named } from '../../../../../shared/access/scope.ts';
 import {
+  CreateRequest,
   GetRequest,
+  GetTaskPageRequest,
+  ListChunk,
+  ListRequest,
   RemoveRequest,
   UpdateRequest,
   WatchRequest,
@@ -606,4 +611,81 @@ test("a scoped operator can opt its service's volume in to backups", async (t) =
   };
   await t.throwsAsync(create('blog_data'), DENIED);
   await t.notThrowsAsync(create('shop_data'));
+});
+
+test('an operator cannot run the builds of another scope, or search for images by ID', async (t) => {
+  const the = await setUp();
+  const create = (name: string, parts: Parts) =>
+    the.by(operator).create(CreateRequest.fromPartial({ object: service({ name, ...parts }) }));
+  const foreign = 'scope.invalid/0123456789ab/api';
+  await the.create(service({ name: 'blog_web', container: { image: `${foreign}:1` } }));
+  for (const image of [`${foreign}:1`, `${foreign}@sha256:${'a'.repeat(64)}`, '3f', 'sha256:3']) {
+    await t.throwsAsync(create('shop_a', { container: { image } }), DENIED, image);
+    const preStart = { steps: [{ image, args: ['true'] }] };
+    await t.throwsAsync(create('shop_a', { preStart }), DENIED, image);
+  }
+  await create('shop_own', { container: { image: `scope.invalid/${ownerOf(operator)}/web:1` } });
+  await create('shop_db', { container: { image: 'db:latest' } });
+  // A teammate with a wider scope has deployed the build.
+  await the.create(service({ container: { image: `${foreign}:1` } }));
+  await create('shop_worker', { container: { image: `${foreign}:2` } });
+});
+
+test('a port conflict does not name a service of another scope', async (t) => {
+  const the = await setUp();
+  await the.create(service());
+  await the.create(service({ name: 'blog_web', ...port(8080) }));
+  await t.throwsAsync(the.update(operator, port(8080)), {
+    message: "port '8080' is already in use by another service as an ingress port",
+  });
+  await t.throwsAsync(the.update(SOCKET_CALLER, port(8080)), { message: /'blog_web'/ });
+});
+
+test('a viewer reads no credentials in the options of volumes and log drivers', async (t) => {
+  const the = await setUp();
+  const volume = (target: string, driver: string, driverOptions: object) => ({
+    ...{ type: 'volume', source: `shop_${driver}`, target, volume: { driver, driverOptions } },
+  });
+  const mounts = [
+    volume('/a', 'local', { type: 'cifs', device: '//nas/a', o: 'user=ann,pass=x,,hush,vers=3' }),
+    volume('/b', 'rclone', { anything: 'hush' }),
+  ];
+  const splunk = { 'splunk-url': 'https://logs.example', 'splunk-token': 'hush' };
+  const { index } = the.store;
+  await the.create(service({ container: { mounts }, ...logs('splunk', splunk) }));
+  const { id = '', spec } = the.store.byName('service', 'shop_web') ?? {};
+  const task = Task.fromPartial({
+    id: 't1',
+    serviceId: id,
+    serviceName: 'shop_web',
+    spec: spec?.task,
+  });
+  await the.writer.write([createAction('task', task)]);
+  const reads = async (caller: Caller) => {
+    const control = the.by(caller);
+    const list = async (kind: string) =>
+      ListChunk.decode(
+        Buffer.concat([...(await control.listChunks(ListRequest.create({ kind })))]),
+      );
+    const request = WatchRequest.create({ kinds: ['service'], afterIndex: index });
+    const events = control.watch(request, new AbortController().signal)[Symbol.asyncIterator]();
+    t.teardown(() => void events.return?.());
+    const results = [
+      await control.get(GetRequest.create({ kind: 'service', id })),
+      await list('service'),
+      await events.next(),
+      await list('task'),
+      await control.taskPage(GetTaskPageRequest.create({ filter: 'all', limit: 10 })),
+    ];
+    return results.map((result) => JSON.stringify(result));
+  };
+  // The administrator reads before and after the viewer, because lists are cached.
+  for (const text of await reads(SOCKET_CALLER)) t.regex(text, /hush/);
+  for (const text of await reads({ ...operator, role: 'viewer' })) {
+    t.notRegex(text, /hush/);
+    t.regex(text, /user=\*+,pass=\*+,vers=3/);
+  }
+  for (const text of await reads(SOCKET_CALLER)) t.regex(text, /hush/);
+  // An operator's client sends the spec back with an update.
+  t.regex((await reads(operator))[0] ?? '', /pass=x,,hush/);
 });
