@@ -23,22 +23,29 @@ export const migrate = command({
     },
     'stop-old': {
       about:
-        'Stop each service or container in Docker before starting it in Shoal. Nothing is removed',
+        'Stop each service or container in Docker before starting it in Shoal (default). Nothing is removed',
     },
-    live: { about: 'Copy volumes even while they are in use. The copies may be inconsistent' },
+    'no-stop-old': {
+      about:
+        'Leave the originals running in Docker, and start only the workloads that write no data and need no port of their original',
+    },
+    live: {
+      about:
+        'Copy volumes even while they are in use. The copies may be inconsistent, and no workload that writes to them is started',
+    },
     'volumes-copied': {
       about:
-        'Confirm that the volumes on other hosts have been copied, and start the services that use them. With --service, the flag also lets that service start if a volume already exists in Shoal, or if the host of a volume is unknown',
+        'Check that the volumes on other hosts have been copied, and start the services that use them. With --service, the flag also lets that service start if a volume already exists in Shoal, or if the host of a volume is unknown',
     },
     rollback: {
       about:
-        'Restart the Docker services and containers that --stop-old stopped, and remove their replacements from Shoal',
+        'Restart the Docker services and containers that the migration stopped, and remove their replacements from Shoal',
     },
   },
   waits: 'on-host',
   examples: [
     'shoal migrate --from unix:///var/run/docker.sock --plan',
-    'shoal migrate --from unix:///var/run/docker.sock --service web --stop-old',
+    'shoal migrate --from unix:///var/run/docker.sock --service web',
     'shoal migrate --from unix:///var/run/docker.sock --rollback',
   ],
   async run({ engine, flags }) {
@@ -46,6 +53,8 @@ export const migrate = command({
       throw new UsageError(
         '--from is required: specify the Docker daemon, for example unix:///var/run/docker.sock',
       );
+    if (flags['stop-old'] && flags['no-stop-old'])
+      throw new UsageError('--stop-old cannot be combined with --no-stop-old');
     // The migration compares the ports and paths of one host, and copies this machine's programs into a helper image.
     if (engine.isRemote || flags.from.startsWith('ssh://')) {
       const address = engine.isRemote ? engine.url : flags.from;
@@ -69,13 +78,20 @@ export const migrate = command({
     }
     const plan = migration.plan({
       only,
-      stopOld: flags['stop-old'] === true,
+      stopOld: flags['no-stop-old'] !== true,
       live: flags.live === true,
       volumesCopied: flags['volumes-copied'] === true,
     });
     const traefik = migration.traefik(only);
     printOutput(flags, { json: { ...plan, traefik }, text: planText(plan) + traefikText(traefik) });
-    const hasJobs = itemsOf(plan).some(({ job }) => job !== undefined);
+    const items = itemsOf(plan);
+    const hasJobs = items.some(({ job }) => job !== undefined);
     if (hasJobs && (await agreed('Start the migration?'))) await migration.run(plan);
+    const refused = items.filter(({ isRefused }) => isRefused).map(({ name }) => name);
+    if (refused.length > 0 && flags.plan !== true) {
+      throw new Error(
+        `cannot start ${refused.join(', ')}, because the volumes on other hosts were not copied: follow the notes above, and run the same command again`,
+      );
+    }
   },
 });

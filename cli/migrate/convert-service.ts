@@ -97,25 +97,34 @@ export function convertService(
   };
 }
 
-/**
- * Returns the names of the service's volumes that are directories on its hosts. A templated source, such as
- * `data-{{.Task.Slot}}`, also matches each volume in `existing` that the template can produce.
- */
-export function localVolumes(
-  { Name, TaskTemplate }: ServiceSpecJson,
-  existing: readonly string[],
+/** Returns the sources of the service's volumes that are directories on its hosts. They can contain templates. */
+export function localSources({ TaskTemplate }: ServiceSpecJson): string[] {
+  return (TaskTemplate.ContainerSpec?.Mounts ?? [])
+    .filter(isLocal)
+    .map(({ Source = '' }) => Source);
+}
+
+/** Returns the local sources of a service, and the volumes in `existing` that their templates can produce. */
+export function localVolumes(spec: ServiceSpecJson, existing: readonly string[]): string[] {
+  return localSources(spec).flatMap((source) => [
+    ...new Set([source, ...volumesMatching(source, spec.Name, existing)]),
+  ]);
+}
+
+/** Returns the `names` that a source can refer to. The source can be a template, such as `data-{{.Task.Slot}}`. */
+export function volumesMatching(
+  source: string,
+  service: string,
+  names: readonly string[],
 ): string[] {
-  const mounts = TaskTemplate.ContainerSpec?.Mounts ?? [];
-  return mounts.filter(isLocal).flatMap(({ Source = '' }) => {
-    if (!Source.includes('{{')) return [Source];
-    const parts = Source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, Name).split(/(\{\{.*?\}\})/);
-    const patterns = parts.map((part) => {
-      if (!part.startsWith('{{')) return quoteRegExp(part);
-      return /^\{\{\s*\.Task\.Slot\s*\}\}$/.test(part) ? '\\d+' : '.+';
-    });
-    const pattern = linearRegExp(`^${patterns.join('')}$`);
-    return [Source, ...existing.filter((name) => pattern.test(name))];
+  if (!source.includes('{{')) return names.filter((name) => name === source);
+  const parts = source.replaceAll(/\{\{\s*\.Service\.Name\s*\}\}/g, service).split(/(\{\{.*?\}\})/);
+  const patterns = parts.map((part) => {
+    if (!part.startsWith('{{')) return quoteRegExp(part);
+    return /^\{\{\s*\.Task\.Slot\s*\}\}$/.test(part) ? '\\d+' : '.+';
   });
+  const pattern = linearRegExp(`^${patterns.join('')}$`);
+  return names.filter((name) => pattern.test(name));
 }
 
 function isLocal({ Type, Source = '', VolumeOptions }: MountJson): boolean {

@@ -6,7 +6,6 @@ import {
   MIGRATE_STOPPED_LABEL,
   SERVICE_NAME_LABEL,
 } from '../../shared/labels/names.ts';
-import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { canonical } from './canonical.ts';
 import {
@@ -17,14 +16,31 @@ import {
   nameOf,
   volumesOf,
 } from './convert-container.ts';
-import { cleanTarget } from './convert-mounts.ts';
 import { convertNetwork } from './convert-network.ts';
-import { type ConvertedService, convertService, localVolumes } from './convert-service.ts';
+import {
+  type ConvertedService,
+  convertService,
+  localSources,
+  localVolumes,
+} from './convert-service.ts';
 import type { Sharing } from './groups.ts';
 import { matchesReference } from './image-names.ts';
-import { isMeantToRun, previousStateOf, restartedSpec } from './labels.ts';
+import {
+  isJob,
+  isMeantToRun,
+  originalPolicy,
+  previousStateOf,
+  type RestartPolicy,
+  restartedSpec,
+} from './labels.ts';
 import type { Options } from './plan-types.ts';
 import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
+import {
+  dataOfContainer,
+  dataOfService,
+  runsOrRestarts,
+  type WrittenData,
+} from './written-data.ts';
 
 type Common = Sharing &
   Readonly<{
@@ -35,6 +51,9 @@ type Common = Sharing &
     title: string;
     /** Whether the original service or container is running in Docker. */
     runs: boolean;
+    /** Whether the replacement is started. */
+    starts: boolean;
+    writes: readonly WrittenData[];
     volumes: readonly string[];
     images: readonly string[];
     networks: readonly string[];
@@ -50,6 +69,8 @@ export type ServiceMember = Common &
     old: ServiceJson;
     converted: ConvertedService;
     digest: string;
+    /** The sources of the local volumes, as the spec names them. */
+    sources: readonly string[];
     /** The hosts on which the service has tasks, or had them before it was stopped, or else the host that it is pinned to. */
     hosts: readonly string[];
     /** Whether the service has local volumes that could be on any of several hosts. */
@@ -62,6 +83,8 @@ export type ContainerMember = Common &
     converted: ConvertedContainer;
     /** Whether an earlier migration run stopped the Docker container and did not start its Shoal replacement. */
     wasStopped: boolean;
+    /** The restart policy that the Docker container had before the migration. */
+    policy: RestartPolicy;
   }>;
 /**
  * A service or container that is a candidate for migration. The migration code calls it a member, because it belongs to
@@ -82,7 +105,9 @@ export function serviceMember(
 ): ServiceMember {
   const { Spec } = old;
   const spec = restartedSpec(Spec);
-  const taskHosts = previousStateOf(Spec)?.hosts ?? snapshot.hostsOf.get(old.ID) ?? [];
+  const runs = isMeantToRun(old);
+  const taskHosts =
+    (runs ? undefined : previousStateOf(Spec)?.hosts) ?? snapshot.hostsOf.get(old.ID) ?? [];
   const hosts = taskHosts.length > 0 ? taskHosts : pinnedHosts(old, snapshot);
   const volumes = localVolumes(
     spec,
@@ -100,7 +125,6 @@ export function serviceMember(
   const ports = (spec.EndpointSpec?.Ports ?? [])
     .filter(({ PublishedPort }) => PublishedPort)
     .map(({ PublishedPort, Protocol = 'tcp' }) => `port ${PublishedPort}/${Protocol}`);
-  const { ReplicatedJob, GlobalJob } = spec.Mode ?? {};
   const changesLogDriver =
     !spec.TaskTemplate.LogDriver?.Name && snapshot.logDriver !== now.logDriver;
   const logNote = `will use Shoal's default log driver ${now.logDriver} instead of Docker's default ${snapshot.logDriver}`;
@@ -110,17 +134,17 @@ export function serviceMember(
     name: serviceKey(Spec.Name),
     title: Spec.Name,
     shares: volumes.map(volumeKey),
-    runs: isMeantToRun(old),
+    runs,
+    starts: isMeantToRun({ Spec: spec }),
+    writes: dataOfService(spec, snapshot.volumes),
+    sources: localSources(spec),
     volumes,
     images: [spec.TaskTemplate.ContainerSpec?.Image ?? ''],
     networks: networks.filter((name) => name !== 'host'),
-    exclusive: [
-      ...(networks.includes('host') ? [ALL_PORTS] : ports),
-      ...dataBinds(spec.TaskTemplate.ContainerSpec?.Mounts?.filter(({ ReadOnly }) => !ReadOnly)),
-    ],
+    exclusive: networks.includes('host') ? [ALL_PORTS] : ports,
     notes: [...converted.notes, ...(changesLogDriver ? [logNote] : [])],
     problems:
-      (ReplicatedJob ?? GlobalJob) && !isRequested
+      isJob(spec) && !isRequested
         ? [`migrating a job runs it again: to migrate it anyway, use --service ${Spec.Name}`]
         : converted.problems,
     old,
@@ -156,18 +180,17 @@ function pinnedHosts({ Spec }: ServiceJson, { nodes }: DockerSnapshot): string[]
     .map(hostnameOf);
 }
 
-/** Describes the binds among the writable mounts that can hold data. */
-function dataBinds(
-  writable: readonly Readonly<{ Type?: string; Source?: string }>[] = [],
-): string[] {
-  return writable
-    .filter(({ Type, Source }) => Type === 'bind' && isDataPath(cleanTarget(Source)))
-    .map(({ Source }) => `the writable bind ${Source}`);
-}
-
 export function containerMember(
   old: ContainerInspectJson,
-  { containers, images, hostname, networks, pools, securityOptions = [] }: DockerSnapshot,
+  {
+    containers,
+    images,
+    hostname,
+    networks,
+    pools,
+    securityOptions = [],
+    volumes: existing,
+  }: DockerSnapshot,
   { volumes: here, containers: successors }: ShoalSnapshot,
   sharesHost: boolean,
 ): ContainerMember {
@@ -213,13 +236,12 @@ export function containerMember(
       ...dependenciesOf(old).map((each) => containerKey(names.get(each) ?? each)),
     ],
     runs: old.State.Running,
+    starts: old.State.Running || wasStopped,
+    writes: dataOfContainer(old, existing),
     volumes,
     images: [old.Image],
     networks: Object.keys(old.NetworkSettings.Networks ?? {}),
-    exclusive: [
-      ...(NetworkMode === 'host' ? [ALL_PORTS] : bound),
-      ...dataBinds(old.Mounts?.filter(({ RW = true }) => RW)),
-    ],
+    exclusive: NetworkMode === 'host' ? [ALL_PORTS] : bound,
     notes: converted.notes,
     problems: [
       ...converted.problems,
@@ -228,7 +250,32 @@ export function containerMember(
     old,
     converted,
     wasStopped,
+    policy: originalPolicy(old, successor),
   };
+}
+
+/** A service or container that runs, or that its daemon can start at any time. `name` is its key. */
+export type Writer = Readonly<{ name: string; writes: readonly WrittenData[] }>;
+
+/** Returns the workloads of one engine that can write data. A job counts only while it has a container on this host. */
+export function writersOf(
+  { services, containers }: Pick<DockerSnapshot, 'services' | 'containers'>,
+  volumes: DockerSnapshot['volumes'],
+): Writer[] {
+  return [
+    ...services
+      .filter((one) => isMeantToRun(one) && !isJob(one.Spec))
+      .map(({ Spec }) => ({ name: serviceKey(Spec.Name), writes: dataOfService(Spec, volumes) })),
+    ...containers
+      .filter(runsOrRestarts)
+      .map((one) => ({ name: keyOf(one), writes: dataOfContainer(one, volumes) })),
+  ];
+}
+
+/** Returns the key of a standalone container, or of a task's service. */
+function keyOf(container: ContainerInspectJson): string {
+  const service = container.Config.Labels?.[SERVICE_NAME_LABEL];
+  return isTask(container) && service ? serviceKey(service) : containerKey(nameOf(container));
 }
 
 /** Reports whether `shoal migrate` stopped the Docker container to copy its volumes. */
@@ -245,10 +292,7 @@ export function wasStoppedForCopy(
 export function usersOf(volume: string, containers: readonly ContainerInspectJson[]): string[] {
   return containers
     .filter((one) => one.State.Running && volumesOf(one).includes(volume))
-    .map((one) => {
-      const service = one.Config.Labels?.[SERVICE_NAME_LABEL];
-      return isTask(one) && service ? serviceKey(service) : containerKey(nameOf(one));
-    });
+    .map(keyOf);
 }
 
 /**

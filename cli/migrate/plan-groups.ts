@@ -1,7 +1,19 @@
-import { ANONYMOUS_VOLUME_LABEL, MIGRATE_STARTS_LABEL } from '../../shared/labels/names.ts';
+import {
+  ANONYMOUS_VOLUME_LABEL,
+  MIGRATE_POLICY_LABEL,
+  MIGRATE_STARTS_LABEL,
+} from '../../shared/labels/names.ts';
 import { keepingVolumePolicy, withVolumePolicy } from '../../shared/project/steps/volume-policy.ts';
 import { groupsOf } from './groups.ts';
-import { type ContainerMember, type Member, type ServiceMember, targetState } from './members.ts';
+import { restarts } from './labels.ts';
+import {
+  type ContainerMember,
+  type Member,
+  type ServiceMember,
+  targetState,
+  type Writer,
+  writersOf,
+} from './members.ts';
 import {
   acceptsVolumes,
   type ContainerJob,
@@ -9,7 +21,15 @@ import {
   type Item,
   type ServiceJob,
 } from './plan-types.ts';
-import { type Block, blockedVolumes, type Context, planVolume } from './plan-volumes.ts';
+import {
+  type Block,
+  blockedVolumes,
+  type Context,
+  planVolume,
+  stopAdvice,
+} from './plan-volumes.ts';
+import { missingCopies } from './remote-copies.ts';
+import { overlapping, runsOrRestarts } from './written-data.ts';
 
 export type MemberContext = Context &
   Readonly<{
@@ -17,31 +37,47 @@ export type MemberContext = Context &
     sharesHost: boolean;
     /** Whether at least one host runs both Docker and Shoal. */
     sharesAnyHost: boolean;
+    /** The workloads that can still write data in Docker after this run. */
+    staying: readonly Writer[];
   }>;
 
 /**
  * Plans the migration of volumes and of the services and containers that use them, in groups that must move together.
  */
-export function planGroups(isAll: boolean, shared: Omit<MemberContext, 'stopping'>): Group[] {
+export function planGroups(
+  isAll: boolean,
+  shared: Omit<MemberContext, 'stopping' | 'staying'>,
+): Group[] {
   const { old, options, now, members } = shared;
-  let stopping: ReadonlySet<string> = new Set(
-    members
-      .filter((one) => options.stopOld && one.runs && one.problems.length === 0)
-      .filter((one) => targetState(one, now) !== 'foreign' && !waitsForHosts(one, shared))
-      .map(({ name }) => name),
-  );
-  // A service or container that keeps running in Docker still uses its volumes, which can block the migration of
-  // others. Iterate until the set of blocked volumes is stable.
+  const writers = [
+    ...writersOf(old, old.volumes),
+    // This adds the jobs that are migrated.
+    ...members.filter((one) => one.runs && one.problems.length === 0),
+  ];
+  const contextOf = (leaving: readonly Member[]): MemberContext => ({
+    ...shared,
+    stopping: new Set(leaving.filter(({ runs }) => runs).map(({ name }) => name)),
+    staying: writers.filter(({ name }) => !leaving.some((one) => one.name === name)),
+  });
+  /** The members whose originals do not run after this migration. */
+  let leaving = members
+    .filter((one) => (options.stopOld || !one.runs) && one.problems.length === 0)
+    .filter((one) => !isNameTaken(one, now) && !waitsForHosts(one, shared));
+  // A service or container that stays in Docker still uses its data, which can block the migration of others. Iterate
+  // until the set of blocked members is stable.
   const blocked = new Map<string, Block>();
-  for (let before = -1; before !== stopping.size; ) {
-    before = stopping.size;
-    for (const [name, block] of blockedVolumes({ ...shared, stopping })) {
+  for (let before = -1; before !== leaving.length; ) {
+    before = leaving.length;
+    const current = contextOf(leaving);
+    for (const [name, block] of blockedVolumes(current)) {
       if (!blocked.has(name)) blocked.set(name, block);
     }
-    const held = members.filter((one) => one.volumes.some((name) => blocked.has(name)));
-    stopping = new Set([...stopping].filter((name) => !held.some((one) => one.name === name)));
+    leaving = leaving.filter(
+      (one) =>
+        !one.volumes.some((name) => blocked.has(name)) && otherWriters(one, current).length === 0,
+    );
   }
-  const context: MemberContext = { ...shared, stopping };
+  const context = contextOf(leaving);
   const volumes = old.volumes
     .filter(({ Name, Labels }) => {
       const isAnonymous = /^[0-9a-f]{64}$/.test(Name) || Labels?.[ANONYMOUS_VOLUME_LABEL] === '';
@@ -69,6 +105,25 @@ export function planGroups(isAll: boolean, shared: Omit<MemberContext, 'stopping
   return [...others.map((one) => ({ volumes: [one], services: [], containers: [] })), ...groups];
 }
 
+/** Reports whether Shoal has an object with the member's name that the migration must not change. */
+function isNameTaken(member: Member, now: Context['now']): boolean {
+  const state = targetState(member, now);
+  return state === 'foreign' || (state === 'changed' && member.kind === 'container');
+}
+
+/** Describes the Docker workloads that would write the same data as the member's replacement. */
+function otherWriters(member: Member, { staying, options }: MemberContext): string[] {
+  if (!member.starts) return [];
+  const conflicts = staying.flatMap(({ name, writes }) => {
+    const [data] = overlapping(writes, member.writes);
+    // An original that could be stopped stays only because of another reason, which the plan names.
+    if (data === undefined || (name === member.name && (options.stopOld || !member.runs)))
+      return [];
+    return [`${name} can write to ${data.description} in Docker: ${stopAdvice(options)}`];
+  });
+  return [...new Set(conflicts)];
+}
+
 /** Reports whether a service must wait because it could later start on a host without its data. */
 function waitsForHosts(
   member: Member,
@@ -92,9 +147,7 @@ function deferralReasons(
   const { options } = context;
   const conflicts = sharesHost && member.runs && !options.stopOld ? member.exclusive : [];
   return [
-    ...(conflicts.length > 0
-      ? [`uses ${conflicts.join(', ')} in Docker: use --stop-old to stop the Docker original first`]
-      : []),
+    ...(conflicts.length > 0 ? [`uses ${conflicts.join(', ')} in Docker: omit --no-stop-old`] : []),
     ...(waitsForHosts(member, context)
       ? [
           `has no tasks, so the host of its volumes is unknown: add the constraint node.hostname==HOST in Docker, or run this command on every host and then use --service ${member.title} --volumes-copied`,
@@ -103,8 +156,12 @@ function deferralReasons(
     ...member.volumes
       .filter((name) => waiting.has(name))
       .map((name) => `the volume ${name} cannot be copied yet`),
+    ...(member.volumes.some((name) => waiting.has(name)) ? [] : otherWriters(member, context)),
   ];
 }
+
+/** Reports whether the original of a member that exists in Shoal is still writing data in Docker. */
+const isDuplicate = ({ runs, writes }: Member) => runs && writes.length > 0;
 
 function planService(
   member: ServiceMember,
@@ -124,9 +181,17 @@ function planService(
   if (member.problems.length > 0) return { ...item, verdict: 'no', notes: member.problems };
   const stops = stopping.has(member.name) ? member.old.ID : undefined;
   const { hosts } = member;
+  const existing = now.services.find(({ Spec }) => Spec.Name === member.title);
+  const stopped = member.runs ? undefined : member.old.ID;
+  const common = { existing: existing?.ID, stops, stopped, hosts };
   if (here === 'same') {
-    if (stops === undefined) return { ...item, verdict: 'there', notes: [] };
-    const job = { make: undefined, stops, hosts };
+    if (stops === undefined && !isDuplicate(member))
+      return { ...item, verdict: 'there', notes: [] };
+    if (stops === undefined) {
+      const notes = deferralReasons(member, waiting, sharesAnyHost, context);
+      return { ...item, verdict: 'wait', notes };
+    }
+    const job = { make: undefined, ...common };
     return {
       ...item,
       verdict: 'stop',
@@ -137,19 +202,20 @@ function planService(
   const reasons = deferralReasons(member, waiting, sharesAnyHost, context);
   if (reasons.length > 0) return { ...item, verdict: 'wait', notes: reasons };
   const otherHosts = member.volumes.length > 0 ? hosts.filter((one) => one !== old.hostname) : [];
-  if (otherHosts.length > 0 && !options.volumesCopied) {
+  if (otherHosts.length > 0 && (member.runs || !options.volumesCopied)) {
     const next = `run this command on ${otherHosts.join(', ')} to copy its volumes, then on this host with --volumes-copied`;
     if (stops === undefined && member.runs) {
-      return { ...item, verdict: 'wait', notes: [`use --stop-old; then ${next}`] };
+      return { ...item, verdict: 'wait', notes: [`omit --no-stop-old; then ${next}`] };
     }
     if (stops === undefined) return { ...item, verdict: 'wait', notes: [next] };
-    return { ...item, verdict: 'stop', notes: [next], job: { make: undefined, stops, hosts } };
+    return { ...item, verdict: 'stop', notes: [next], job: { make: undefined, ...common } };
   }
-  const existing = now.services.find(({ Spec }) => Spec.Name === member.title);
+  const missing = otherHosts.length > 0 ? missingCopies(member, otherHosts, context) : [];
+  if (missing.length > 0) return { ...item, verdict: 'wait', notes: missing, isRefused: true };
   const body = existing
     ? keepingVolumePolicy(member.converted.body, existing.Spec)
     : withVolumePolicy(member.converted.body, options.features ?? new Set());
-  const make = { body, update: existing?.ID };
+  const make = { body };
   const notes = [
     ...member.notes,
     ...(member.hasUnknownHosts
@@ -158,7 +224,7 @@ function planService(
     ...(stops === undefined ? [] : ['will be stopped in Docker first']),
     ...(stops === undefined && member.runs ? ['also keeps running in Docker'] : []),
   ];
-  return { ...item, verdict: 'make', notes, job: { make, stops, hosts } };
+  return { ...item, verdict: 'make', notes, job: { make, ...common } };
 }
 
 function planContainer(
@@ -169,7 +235,7 @@ function planContainer(
   const { now, sharesHost, stopping } = context;
   const item = { kind: 'container', name: member.title } as const;
   const here = targetState(member, now);
-  if (here === 'foreign' || here === 'changed') {
+  if (isNameTaken(member, now)) {
     return {
       ...item,
       verdict: 'there',
@@ -177,26 +243,34 @@ function planContainer(
     };
   }
   if (member.problems.length > 0) return { ...item, verdict: 'no', notes: member.problems };
-  const stops = stopping.has(member.name) ? member.old.Id : undefined;
-  const isDone = here === 'same' && stops === undefined && !member.wasStopped;
+  const { runs, starts, policy } = member;
+  const isStopping = stopping.has(member.name);
+  const stops = isStopping || !runs ? member.old.Id : undefined;
+  const isDormant = !runs && runsOrRestarts(member.old);
+  const isDone =
+    here === 'same' && !isStopping && !member.wasStopped && !isDormant && !isDuplicate(member);
   if (isDone) return { ...item, verdict: 'there', notes: [] };
   const reasons = deferralReasons(member, waiting, sharesHost, context);
   if (reasons.length > 0) return { ...item, verdict: 'wait', notes: reasons };
-  const starts = member.runs || member.wasStopped;
   const notes = [
     ...member.notes,
-    ...(stops === undefined ? [] : ['will be stopped in Docker first']),
-    ...(stops === undefined && member.runs ? ['also keeps running in Docker'] : []),
+    ...(isStopping ? ['will be stopped in Docker first'] : []),
+    ...(stops === undefined ? ['also keeps running in Docker'] : []),
+    ...(!runs && restarts(member.old.HostConfig.RestartPolicy)
+      ? ['its restart policy in Docker will be disabled']
+      : []),
     ...(starts ? [] : ['will not be started, because it is not running in Docker']),
   ];
   const { body } = member.converted;
-  const marked = starts
-    ? { ...body, Labels: { ...body.Labels, [MIGRATE_STARTS_LABEL]: '' } }
-    : body;
+  const Labels = {
+    ...body.Labels,
+    ...(starts && { [MIGRATE_STARTS_LABEL]: '' }),
+    ...(restarts(policy) && { [MIGRATE_POLICY_LABEL]: JSON.stringify(policy) }),
+  };
   return {
     ...item,
     verdict: 'make',
     notes,
-    job: { body: here === 'same' ? undefined : marked, stops, starts },
+    job: { body: here === 'same' ? undefined : { ...body, Labels }, stops, policy, starts },
   };
 }

@@ -31,12 +31,13 @@ function sizeOf({ kind, job }: Item): string[] {
 export function rollbackText(returns: readonly RollbackItem[]): string {
   if (returns.length === 0)
     return 'There is nothing to roll back: no migration has stopped anything in Docker.\n';
-  const rows = returns.map(({ kind, name, here }) => [
-    kind,
-    name,
-    here === undefined
-      ? 'restart in Docker'
-      : 'remove from Shoal (volumes are kept) and restart in Docker',
-  ]);
+  const rows = returns.map(({ kind, name, here, starts }) => {
+    const action = starts ? 'restart in Docker' : 'restore the restart policy in Docker';
+    return [
+      kind,
+      name,
+      here === undefined ? action : `remove from Shoal (volumes are kept) and ${action}`,
+    ];
+  });
   return table(['WHAT', 'NAME', 'PLAN'], rows);
 }

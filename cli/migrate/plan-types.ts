@@ -1,18 +1,18 @@
 import type { StringMap } from '../../shared/docker/api/common.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
+import type { RestartPolicy } from './labels.ts';
 
 export type Options = Readonly<{
   /** The open version gates of the Shoal cluster. */
   features?: ReadonlySet<string>;
   /** Names of the services and containers to migrate, along with their dependencies. Empty means everything. */
   only: readonly string[];
-  /** Stop each original before its replacement starts. */
+  /** Stop each original before its replacement starts. Otherwise, only workloads that write no data start in Shoal. */
   stopOld: boolean;
   /** Copy volumes even while they are in use. */
   live: boolean;
   /**
-   * Whether the user has already copied the volumes of services on other hosts, by running the migration on those
-   * hosts.
+   * Start the services that have volumes on other hosts, if a migration on those hosts has copied the volumes.
    */
   volumesCopied: boolean;
   digest: (text: string) => string;
@@ -53,6 +53,8 @@ export type Item<Job = unknown> = Readonly<{
   /** Notes for the user, such as why the item must wait or cannot be migrated. */
   notes: readonly string[];
   job?: Job;
+  /** Set if `--volumes-copied` requested the start of this service, but its volumes were not copied. */
+  isRefused?: true;
 }>;
 
 export type NodeJob = Readonly<{ id: string; labels: StringMap; availability: string }>;
@@ -68,23 +70,26 @@ export type VolumeJob = Readonly<{
   replaces: boolean;
 }>;
 /** Checks that Docker's volume has not changed since an earlier run copied it. */
-export type CheckJob = Readonly<{ copiedAt: string }>;
+export type CheckJob = Readonly<{ checks: true }>;
 export type ServiceJob = Readonly<{
-  /**
-   * The spec to apply, or undefined if the new service already exists or is waiting for its volumes. `update` is the ID
-   * of an existing Shoal service to update.
-   */
-  make: Readonly<{ body: ServiceSpecJson; update: string | undefined }> | undefined;
+  /** The spec to apply, or undefined if the new service already has it or is waiting for its volumes. */
+  make: Readonly<{ body: ServiceSpecJson }> | undefined;
+  /** The ID of the Shoal service that an earlier run created. */
+  existing: string | undefined;
   /** The ID of the Swarm service to stop first. */
   stops: string | undefined;
+  /** The ID of the Swarm service if it was stopped earlier. Its tasks can still be shutting down. */
+  stopped: string | undefined;
   /** The hosts on which the Swarm service has tasks. */
   hosts: readonly string[];
 }>;
 export type ContainerJob = Readonly<{
   /** The body of the create request, or undefined if the new container already exists. */
   body: object | undefined;
-  /** The ID of the Docker container to stop first. */
+  /** The ID of the Docker container to keep stopped, or undefined if it keeps running. */
   stops: string | undefined;
+  /** The restart policy that the running one of the two containers has. */
+  policy: RestartPolicy;
   starts: boolean;
 }>;
 

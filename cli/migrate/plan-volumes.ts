@@ -2,6 +2,7 @@ import type { ContainerInspectJson } from '../../shared/docker/api/container.ts'
 import type { VolumeJson } from '../../shared/docker/api/engine.ts';
 import { MIGRATE_COPY_LABEL, MIGRATE_STOPPED_LABEL } from '../../shared/labels/names.ts';
 import { volumesOf } from './convert-container.ts';
+import { verificationOf } from './labels.ts';
 import { type Member, targetState, usersOf } from './members.ts';
 import {
   acceptsVolumes,
@@ -68,15 +69,14 @@ export function planVolume(
     }
     case 'check': {
       const notes = ['will be checked for changes in Docker since it was copied'];
-      const job = { copiedAt: now.volumes.get(Name)?.createdAt ?? '' };
-      return { ...item, verdict: 'there', notes, job };
+      return { ...item, verdict: 'there', notes, job: { checks: true } };
     }
     case 'busy': {
       const hint =
-        old.role === 'worker' ? 'stop the service on a Docker manager' : 'use --stop-old';
-      const notes = [
-        `in use by ${busy}: ${hint}, or use --live and accept a possibly inconsistent copy`,
-      ];
+        old.role === 'worker'
+          ? 'stop the service on a Docker manager'
+          : stopAdvice(context.options);
+      const notes = [`in use by ${busy}: ${hint}`];
       return { ...item, verdict: 'wait', notes };
     }
     case 'used-here': {
@@ -123,6 +123,11 @@ export function planVolume(
   }
 }
 
+/** Returns the remedy for a workload that keeps running in Docker and so blocks a migration. */
+export function stopAdvice({ stopOld }: Options): string {
+  return stopOld ? 'migrate that workload in the same run, or stop it' : 'omit --no-stop-old';
+}
+
 function stateOf(
   volume: VolumeJson,
   context: Context,
@@ -137,18 +142,21 @@ function stateOf(
   if (here !== undefined && copy === undefined && (here.isUsed || !here.isEmpty)) {
     return isMigrated || acceptsVolumes(options) ? 'accepted' : 'foreign';
   }
-  if (here !== undefined && !here.isEmpty) {
+  if (here !== undefined && (!here.isEmpty || here.isUsed)) {
     const isOutdated = copy === 'in-use' || wasUsedSince(volume, here, old.containers);
     // A rollback left a complete copy of the volume in Shoal. A migrated container must not start with that copy while
     // the Docker volume has newer files.
     if (copy === 'whole' && isBusy && !here.isUsed) return options.live ? 'make' : 'busy';
     if (isBusy) return 'there';
     // Swarm removes the containers of a stopped service, so only the files show whether it has written to the volume.
-    if (!isOutdated)
-      return isMigrated || usersOf(volume.Name, now.containers).length > 0 ? 'there' : 'check';
+    if (!isOutdated) {
+      // Without a digest, a copy that Shoal has modified cannot be checked.
+      const isUncheckable =
+        !verificationOf(here.labels) && usersOf(volume.Name, now.containers).length > 0;
+      return isMigrated || isUncheckable ? 'there' : 'check';
+    }
     return here.isUsed ? 'used-here' : 'make';
   }
-  if (here?.isUsed) return 'there';
   return isBusy && !options.live ? 'busy' : 'make';
 }
 
@@ -163,13 +171,14 @@ function isPlainDirectory({ Driver, Options: options }: VolumeJson): boolean {
  */
 function wasUsedSince(
   { Name }: VolumeJson,
-  { createdAt = '' }: ShoalVolume,
+  { createdAt = '', labels }: ShoalVolume,
   containers: readonly ContainerInspectJson[],
 ): boolean {
+  const copiedAtMs = verificationOf(labels)?.atMs ?? Date.parse(createdAt);
   return containers.some(
     (one) =>
       volumesOf(one).includes(Name) &&
-      (one.State.Running || Date.parse(one.State.StartedAt ?? '') > Date.parse(createdAt)),
+      (one.State.Running || Date.parse(one.State.StartedAt ?? '') > copiedAtMs),
   );
 }
 

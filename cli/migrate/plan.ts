@@ -7,6 +7,7 @@ import { planGroups } from './plan-groups.ts';
 import { planFile, planImage, planNetwork, planNode } from './plan-objects.ts';
 import type { Item, Options, Plan } from './plan-types.ts';
 import type { DockerSnapshot, ShoalSnapshot } from './snapshots.ts';
+import { overlapping } from './written-data.ts';
 
 /**
  * Decides which objects to migrate now, which must wait, and which cannot be migrated. Throws if `only` names a service
@@ -67,7 +68,13 @@ function chosenMembers(
   if (missing.length > 0) {
     throw new Error(`no such service or container in Docker: ${missing.join(', ')}`);
   }
-  return only.length === 0 ? all : all.filter(({ title }) => only.includes(title));
+  const chosen = only.length === 0 ? all : all.filter(({ title }) => only.includes(title));
+  const written = chosen.flatMap(({ writes }) => writes);
+  // Workloads that write the same data form one group.
+  return chosen.map((one) => ({
+    ...one,
+    shares: [...one.shares, ...overlapping(one.writes, written).map(({ location }) => location)],
+  }));
 }
 
 /**

@@ -38,10 +38,21 @@ export type ShoalVolume = Readonly<{
   createdAt?: string | undefined;
 }>;
 
+/** A volume on one node of the Shoal cluster. */
+export type NodeVolume = Readonly<{
+  name: string;
+  hostname: string;
+  labels: StringMap;
+  /** Whether a device, a file server or a plugin has the files. */
+  isExternal: boolean;
+}>;
+
 /** A snapshot of the objects that already exist in Shoal. */
 export type ShoalSnapshot = Readonly<{
   hostname: string;
   isManager: boolean;
+  /** Whether this host is in a cluster whose services it cannot read. */
+  isWorker: boolean;
   /** The default log driver of this host. */
   logDriver?: string | undefined;
   nodes: readonly NodeJson[];
@@ -51,6 +62,8 @@ export type ShoalSnapshot = Readonly<{
   secrets: readonly FileJson[];
   containers: readonly ContainerInspectJson[];
   volumes: ReadonlyMap<string, ShoalVolume>;
+  /** The volumes of all nodes. They are read only if the swarm has several hosts. */
+  nodeVolumes: readonly NodeVolume[];
   /** The IDs and names of all images. */
   images: ReadonlySet<string>;
 }>;

@@ -130,6 +130,8 @@ export const MIGRATE_SOURCE_LABEL = 'shoal.migrate.source';
 export const MIGRATE_COPY_LABEL = 'shoal.migrate.copy';
 export const MIGRATE_STOPPED_LABEL = 'shoal.migrate.stopped';
 export const MIGRATE_STARTS_LABEL = 'shoal.migrate.starts';
+export const MIGRATE_POLICY_LABEL = 'shoal.migrate.policy';
+export const MIGRATE_VERIFIED_LABEL = 'shoal.migrate.verified';
 export const MIGRATE_BEFORE_LABEL = 'shoal.migrate.before';
 export const MIGRATE_HELPER_LABEL = 'shoal.migrate.helper';
 

@@ -758,6 +758,18 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Marks a migrated container that was running in Docker, so that a resumed migration starts the container.',
   },
+  [names.MIGRATE_POLICY_LABEL]: {
+    ...migration('container'),
+    format: 'A JSON object',
+    description:
+      'Records the restart policy of the Docker container, so that a rollback can restore it.',
+  },
+  [names.MIGRATE_VERIFIED_LABEL]: {
+    ...migration('volume'),
+    format: 'A JSON object',
+    description:
+      "Records the Docker host of a copied volume, the digest of the volume's files, and the time at which they were read.",
+  },
   [names.MIGRATE_COPY_LABEL]: {
     ...migration('volume'),
     format: '`whole`, or `in-use` if the files could change during the copy',

@@ -36,11 +36,12 @@ test.serial(
       IMAGE,
     );
     await cluster.ok(docker, 'exec db sh -c', 'echo kept >/data/file; chown 1000:1000 /data/file');
-    const plan = await migrate('--plan');
+    const plan = await migrate('--no-stop-old', '--plan');
     t.regex(plan, /network +shop +migrate +gets a different subnet/);
-    t.regex(plan, /volume +data +deferred +in use by container db: use --stop-old/);
+    t.regex(plan, /volume +data +deferred +in use by container db: omit --no-stop-old/);
 
-    await migrate('--stop-old', '--yes');
+    await migrate('--yes');
+    t.is(await cluster.ok(docker, 'inspect -f {{.HostConfig.RestartPolicy.Name}} db'), 'no');
     const read = ['exec db', 'stat', '-c', '%u %n', '/data/file'] as const;
     t.is(await cluster.ok(here, ...read), '1000 /data/file');
     t.is(await cluster.ok(here, 'exec db cat /data/file'), 'kept');
@@ -70,7 +71,11 @@ test.serial('a copy is replaced only if it was not modified in Shoal', async (t)
   await rollBack();
   t.regex(await move(), /replaces an earlier copy/);
 
-  await cluster.ok(here, 'exec rows sh -c', 'echo kept >/data/new');
+  await cluster.ok(
+    here,
+    'exec rows sh -c',
+    'echo kept >/data/new; touch -t 200001010000 /data/new /data',
+  );
   await rollBack();
   await t.throwsAsync(move, { message: /volume rows: .*modified.*"shoal volume rm rows"/ });
   t.is(await cluster.ok(here, 'run --rm -v rows:/data', IMAGE, 'cat', '/data/new'), 'kept');
@@ -83,6 +88,34 @@ test.serial('a copy is replaced only if it was not modified in Shoal', async (t)
     await cluster.ok(host, 'rm -f rows');
     await cluster.ok(host, 'volume rm rows');
   }
+});
+
+test.serial('a volume on a device has one writer, whatever the restart policies', async (t) => {
+  mkdirSync(`${FOLDER}/device`);
+  await cluster.ok(docker, `volume create -o type=none -o o=bind -o device=${FOLDER}/device disk`);
+  for (const name of ['first', 'second'])
+    await cluster.ok(
+      docker,
+      `run -d --name ${name} --restart always --stop-timeout 0 -v disk:/data`,
+      IMAGE,
+    );
+  await cluster.ok(docker, 'stop second');
+  const first = ['--service', 'first', '--yes'];
+  const both = [...first, '--service', 'second'];
+  const states = (host: Host) =>
+    cluster.ok(
+      host,
+      'inspect -f {{.State.Running}},{{.HostConfig.RestartPolicy.Name}} first second',
+    );
+  t.regex(await migrate(...first), /deferred +container second can write to host path/);
+  await migrate(...both);
+  t.is(await states(docker), 'false,no\nfalse,no');
+  t.is(await states(here), 'true,always\nfalse,always');
+  await migrate(...both, '--rollback');
+  t.is(await states(docker), 'true,always\nfalse,always');
+  t.is(await cluster.ok(here, 'ps -aq'), '');
+  await cluster.ok(docker, 'rm -f first second');
+  for (const host of [here, docker]) await cluster.ok(host, 'volume rm disk');
 });
 
 test.serial('a stopped container migrates with its flags', async (t) => {
@@ -182,7 +215,10 @@ test.serial(
     const container = old?.Status.ContainerStatus?.ContainerID ?? '';
     await cluster.ok(docker, `exec ${container} sh -c`, 'echo kept >/files/file');
 
-    t.regex(await migrate('--plan'), /service +web +deferred +uses port 8080\/tcp in Docker/);
+    t.regex(
+      await migrate('--no-stop-old', '--plan'),
+      /service +web +deferred +uses port 8080\/tcp in Docker/,
+    );
     await migrate('--service', 'web', '--stop-old', '--yes');
     const [task] = await cluster.running(here, 'web', 1);
     t.truthy(task);
@@ -255,6 +291,7 @@ test.serial('a three-host Swarm migrates, including a volume on a worker', async
     'the old tasks to have ended',
     async () => (await cluster.ok(theirs, 'ps -q')) === '',
   );
+  await t.throwsAsync(migrate(...chosen, '--volumes-copied'), { message: /cannot start store/ });
   await cluster.shoal(ours, 'migrate', '--from', `unix://${theirs.socket}`, '--yes');
   await migrate(...chosen, '--volumes-copied');
   await cluster.running(here, 'all', 3);
@@ -273,6 +310,7 @@ test.serial('a three-host Swarm migrates, including a volume on a worker', async
       async () => (await cluster.ok(host, 'ps -aq --filter volume=far')) === '',
     );
   }
+  await t.throwsAsync(migrate(...store, '--volumes-copied'), { message: /cannot start store/ });
   const onWorker = (...args: string[]) => run(SHOAL, ['--host', `unix://${ours.socket}`, ...args]);
   const copy = () => onWorker('migrate', '--from', `unix://${theirs.socket}`, '--yes');
   await t.throwsAsync(copy, { message: /volume far: changed in Docker since it was copied/ });

@@ -376,6 +376,7 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   'POST /volumes/{name}/snapshots': [{ body: { Name: 'monday' } }],
   'POST /volumes/{name}/detach': [{ body: { Node: 'h1' } }],
   'POST /volumes/{name}/promote': [{ body: { Node: 'h1', AcceptDataLoss: true } }],
+  'POST /volumes/{name}/labels': [{ body: { Labels: { tier: 'front' } } }],
   'POST /volumes/prune': [filtered({ all: ['true'] })],
   'POST /volumes/{name}/archive': [
     { query: { label: 'tier=front', force: '1' }, archive: 'files' },

@@ -180,7 +180,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
   'create, grow or configure a volume': {
     commands: list('volume create, volume update, volume expand, volume snapshot'),
     routes: list(`POST /volumes/create, PUT /volumes/{name}, POST /volumes/{name}/expand,
-      POST /volumes/{name}/snapshots`),
+      POST /volumes/{name}/snapshots, POST /volumes/{name}/labels`),
     gates: ['stop'],
     reason: 'The content does not change.',
     notSearched: 'The simulation of replication covers it.',

@@ -27,6 +27,8 @@ export class FakeDocker {
   readonly changes: string[] = [];
   /** Called when a volume's archive is requested. Returning false drops the connection. */
   onArchive: () => boolean = () => true;
+  /** Returning true drops the connection of a request without applying it, as a restart of the daemon does. */
+  restartsAt: (call: string) => boolean = () => false;
   /** Modification time of all files in volumes. */
   modifiedAt = new Date(1_000);
   /** Number of helper images that the command created and has not removed. */
@@ -66,6 +68,7 @@ export class FakeDocker {
     const { pathname: path, searchParams: query } = new URL(request.url ?? '', 'http://docker');
     const method = request.method ?? '';
     const sent = await buffer(request);
+    if (this.restartsAt(`${method} ${path}`)) return void response.destroy();
     const isJson = request.headers['content-type'] === 'application/json' && sent.length > 0;
     const body = isJson ? (JSON.parse(sent.toString()) as Record<string, unknown>) : {};
     if (method !== 'GET' && !path.includes('exec')) this.changes.push(`${method} ${path}`);

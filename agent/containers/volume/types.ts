@@ -64,6 +64,8 @@ export interface Volumes {
       anonymous?: boolean;
     }>,
   ): Promise<Volume>;
+  /** Adds labels to a volume of this host, and replaces those with the same keys. */
+  addLabels(name: string, labels: Volume['labels']): Promise<void>;
   /**
    * Removes a volume and its files. Fails if `users`, the containers that use it, is not empty. With `force`, a missing
    * volume is not an error.

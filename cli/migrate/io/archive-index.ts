@@ -6,16 +6,12 @@ import { extract } from 'tar-stream';
 export type ArchiveIndex = ReadonlyMap<string, string>;
 
 /** Indexes a tar archive whose only top-level entry is the volume's directory. */
-export async function indexArchive(
-  tar: AsyncIterable<Uint8Array>,
-  onModifiedAt?: (timeMs: number) => void,
-): Promise<ArchiveIndex> {
+export async function indexArchive(tar: AsyncIterable<Uint8Array>): Promise<ArchiveIndex> {
   const index = new Map<string, string>();
   const entries = extract();
   const read = async () => {
     for await (const entry of entries) {
       const { name, type, mode = 0, uid, gid, linkname, devmajor, devminor } = entry.header;
-      onModifiedAt?.(entry.header.mtime?.getTime() ?? 0);
       const hash = createHash('sha256');
       const detail =
         type === 'symlink' ? linkname : /device/.test(type ?? '') && [devmajor, devminor];
@@ -28,6 +24,13 @@ export async function indexArchive(
   };
   await Promise.all([pipeline(tar, entries), read()]);
   return index;
+}
+
+/** Returns a digest of all entries, which does not depend on their order or their modification times. */
+export function digestOf(index: ArchiveIndex): string {
+  const hash = createHash('sha256');
+  for (const path of [...index.keys()].sort()) hash.update(`${path}\0${index.get(path)}\0`);
+  return hash.digest('hex');
 }
 
 /** Returns the paths that only one archive has, or that differ. */

@@ -1,9 +1,17 @@
+import type { ContainerInspectJson } from '../../../shared/docker/api/container.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { changeObject } from '../../../shared/project/steps/apply.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { updateService } from '../../service/io/change-service.ts';
 import { waitForNoTasks } from '../../service/io/wait-for-tasks.ts';
-import { parkedSpec, restartedSpec, stoppedSpec } from '../labels.ts';
+import {
+  NO_RESTART,
+  parkedSpec,
+  type RestartPolicy,
+  restartedSpec,
+  stoppedSpec,
+} from '../labels.ts';
 
 /** Replaces the spec of a service in Shoal with the result of `change`, exactly once. */
 export async function changeSuccessor(
@@ -14,14 +22,19 @@ export async function changeSuccessor(
   await updateService(engine, id, { change: ({ Spec }) => change(Spec), isApplied: () => true });
 }
 
-/** Stops a service in the Docker swarm and waits until its last task has exited. */
+/** Stops a service in the Docker swarm without waiting for its tasks. */
 export async function stopService(
   from: Engine,
   id: string,
   hosts: readonly string[],
-  signal: AbortSignal,
 ): Promise<void> {
-  await changeObject<ServiceJson>(from, `/services/${id}`, (spec) => stoppedSpec(spec, hosts));
+  await repeat(() =>
+    changeObject<ServiceJson>(from, `/services/${id}`, (spec) => stoppedSpec(spec, hosts)),
+  );
+}
+
+/** Waits until the last task of a stopped service in the Docker swarm has exited. */
+export async function waitForService(from: Engine, id: string, signal: AbortSignal): Promise<void> {
   const { Spec } = await from.get<ServiceJson>(`/services/${id}`);
   await waitForNoTasks(
     from,
@@ -41,12 +54,24 @@ export async function parkService(engine: Engine, id: string): Promise<void> {
 }
 
 export async function restartService(from: Engine, id: string): Promise<void> {
-  await changeObject<ServiceJson>(from, `/services/${id}`, restartedSpec);
+  await repeat(() => changeObject<ServiceJson>(from, `/services/${id}`, restartedSpec));
 }
 
 /** Stops a container as `docker stop` does, with its own stop signal and timeout. */
 export async function stopContainer(from: Engine, id: string): Promise<void> {
   await from.post(`/containers/${id}/stop`);
+}
+
+/** Stops a container, and keeps its daemon from starting it again after a reboot. */
+export async function disableContainer(engine: Engine, id: string): Promise<void> {
+  await setRestartPolicy(engine, id, NO_RESTART);
+  await stopContainer(engine, id);
+}
+
+/** Returns the time at which a stopped container was last started, or undefined if the container is running. */
+export async function lastStartOf(from: Engine, id: string): Promise<string | undefined> {
+  const { State } = await from.get<ContainerInspectJson>(`/containers/${id}/json`);
+  return State.Running ? undefined : (State.StartedAt ?? '');
 }
 
 /** Starts a container by name or ID. */
@@ -67,7 +92,7 @@ export async function removeContainer(engine: Engine, id: string): Promise<void>
 export async function setRestartPolicy(
   from: Engine,
   id: string,
-  policy: Readonly<{ Name?: string; MaximumRetryCount?: number }>,
+  policy: RestartPolicy,
 ): Promise<void> {
-  await from.post(`/containers/${id}/update`, { RestartPolicy: policy });
+  await repeat(() => from.post(`/containers/${id}/update`, { RestartPolicy: policy }));
 }

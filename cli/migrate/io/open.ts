@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import { Engine } from '../../engine/io/engine.ts';
+import { retryRequest } from '../../follow/io/repeat.ts';
 import { untilStopped } from '../../output/io/until-stopped.ts';
 import { plan } from '../plan.ts';
 import type { Options, Plan } from '../plan-types.ts';
@@ -33,8 +34,9 @@ export async function openMigration(engine: Engine, address: string) {
   if (Platform?.Name?.startsWith('Shoal')) {
     throw new Error(`${address} is a Shoal daemon: --from must be the address of a Docker daemon`);
   }
+  from.useRetries(retryRequest, true);
   const old = await readDockerSnapshot(from);
-  const now = await readShoalSnapshot(engine, new Set(old.volumes.map(({ Name }) => Name)));
+  const now = await readShoalSnapshot(engine, old);
   // A host that is not a manager creates no services, and cannot ask for the features.
   const features = now.isManager ? await clusterFeatures(engine) : new Set<string>();
   const engines = { from, engine };

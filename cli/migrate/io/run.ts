@@ -1,16 +1,16 @@
 import { addAbortSignal } from 'node:stream';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
-import type { Engine } from '../../engine/io/engine.ts';
+import { messageOf } from '../../../shared/errors.ts';
+import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { OutageError } from '../../follow/io/follow.ts';
-import { createOnce, repeat, updateOnce } from '../../follow/io/repeat.ts';
+import { createOnce, isOutage, repeat, updateOnce } from '../../follow/io/repeat.ts';
 import { transfer } from '../../follow/io/transfer.ts';
 import { clearProgress, printLine, showBytes, warn } from '../../output/io/output.ts';
 import { converge } from '../../service/io/converge.ts';
 import type { ContainerBody } from '../differences.ts';
-import { parkedSpec } from '../labels.ts';
+import { NO_RESTART, parkedSpec } from '../labels.ts';
 import type {
-  CheckJob,
+  ContainerJob,
   FileJob,
   Group,
   ImageJob,
@@ -23,6 +23,8 @@ import type {
 import type { DockerSnapshot } from '../snapshots.ts';
 import {
   changeSuccessor,
+  disableContainer,
+  lastStartOf,
   parkService,
   removeContainer,
   restartService,
@@ -30,20 +32,24 @@ import {
   startContainer,
   stopContainer,
   stopService,
+  waitForService,
 } from './calls.ts';
 import { importHelperImage } from './helper-image.ts';
-import { removeHelpers } from './helpers.ts';
+import { removeHelperServices, removeHelpers } from './helpers.ts';
 import { readSecrets } from './secrets.ts';
 import { verifyContainer, verifyService, verifyStarted } from './verify.ts';
-import { checkCopy, checkReplaceable, copyVolume } from './volumes.ts';
+import { checkCopy, checkReplaceable, copyVolume, type VolumeHosts } from './volumes.ts';
 
 /** The clients for Docker (`from`) and Shoal (`engine`). */
 export type Engines = Readonly<{ from: Engine; engine: Engine }>;
 
-type SourceNode = Pick<DockerSnapshot, 'nodeId' | 'role'>;
+type SourceNode = Pick<DockerSnapshot, 'hostname' | 'nodeId' | 'role'>;
 type Todo<Job> = Item<Job> & Readonly<{ job: Job }>;
 const todo = <Job>(items: readonly Item<Job>[]) =>
   items.filter((item): item is Todo<Job> => item.job !== undefined);
+
+/** Maximum number of times that a group's volumes are copied, if Docker keeps starting the originals. */
+const MAX_COPIES = 3;
 
 /** Executes a migration plan. If one item fails, the other items are still migrated. */
 export class Migration {
@@ -114,8 +120,13 @@ export class Migration {
   }
 
   #helper(): Promise<string> {
-    this.#image ??= importHelperImage(this.#from);
+    this.#image ??= repeat(() => importHelperImage(this.#from));
     return this.#image;
+  }
+
+  async #volumeHosts(): Promise<VolumeHosts> {
+    const { hostname } = this.#old;
+    return { from: this.#from, engine: this.#engine, hostname, image: await this.#helper() };
   }
 
   async #updateNode({ id, labels, availability }: NodeJob): Promise<void> {
@@ -150,7 +161,13 @@ export class Migration {
     let contents: ReadonlyMap<string, Buffer>;
     try {
       const image = await this.#helper();
-      contents = await readSecrets(this.#from, this.#old.nodeId, image, secrets, this.#signal);
+      const read = () => readSecrets(this.#from, this.#old.nodeId, image, secrets, this.#signal);
+      contents = await read().catch(async (error: unknown) => {
+        // A restart of Docker interrupts a request, or stops the helper task so that Docker rejects the next one.
+        if (!isOutage(error) && !(error instanceof EngineError)) throw error;
+        await removeHelperServices(this.#from);
+        return await read();
+      });
     } catch (error) {
       this.#signal.throwIfAborted();
       for (const item of items) this.#recordFailure(item, error);
@@ -173,12 +190,12 @@ export class Migration {
     const volumes = todo(group.volumes).filter(
       (item): item is Todo<VolumeJob> => 'spec' in item.job,
     );
-    const checks = todo(group.volumes).filter(
-      (item): item is Todo<CheckJob> => 'copiedAt' in item.job,
-    );
-    const restarts = new Map<Item, () => Promise<void>>();
+    const checks = todo(group.volumes).filter(({ job }) => 'checks' in job);
     const created = new Map<Item, string>();
+    /** The last start times of the stopped Docker containers. A later start means that their data can have changed. */
+    const lastStarts = new Map<Item, string | undefined>();
     let current: Item | undefined;
+    let hasBegun = false;
     const each = async <T extends Item>(items: readonly T[], work: (item: T) => Promise<void>) => {
       for (const item of items) {
         current = item;
@@ -190,84 +207,135 @@ export class Migration {
       each(containers, async (item) => {
         if (item.job.body) created.set(item, await this.#createContainer(item.name, item.job.body));
       });
-    try {
-      await each(checks, async ({ name, job }) => {
-        const image = await this.#helper();
-        await checkCopy(this.#from, this.#engine, image, name, job.copiedAt, this.#signal);
-        printLine(`volume ${name}: unchanged in Docker`);
-      });
-      await each(volumes, async ({ name, job }) => {
-        if (job.replaces) await checkReplaceable(this.#engine, name, this.#signal);
-      });
-      await each(services, async (item) => {
-        const { make } = item.job;
-        if (make === undefined) return;
-        const id = make.update ?? (await this.#createService(parkedSpec(make.body)));
-        created.set(item, id);
-        if (make.update === undefined) await verifyService(this.#engine, id, parkedSpec(make.body));
-      });
-      await each(volumes, (item) => this.#createVolume(item.job));
-      // A container uses its volumes from the moment it is created, and files cannot be copied into a volume that is in
-      // use. If there are volumes to copy, the containers are therefore created later.
-      if (volumes.length === 0) await createContainers();
-      await each(services, async (item) => {
-        const { stops, hosts } = item.job;
-        if (stops === undefined) return;
-        restarts.set(item, async () => {
-          const successor = created.get(item);
-          if (successor !== undefined) await parkService(this.#engine, successor);
-          await restartService(this.#from, stops);
-        });
-        await stopService(this.#from, stops, hosts, this.#signal);
+    const checkCopies = () =>
+      each(checks, async ({ name }) => checkCopy(await this.#volumeHosts(), name, this.#signal));
+    const stopOriginals = async () => {
+      await each(services, async ({ job: { stops, stopped, hosts } }) => {
+        if (stops !== undefined) await stopService(this.#from, stops, hosts);
+        const id = stops ?? stopped;
+        if (id !== undefined) await waitForService(this.#from, id, this.#signal);
       });
       // Stop containers before their dependencies.
       await each(containers.toReversed(), async (item) => {
         const { stops } = item.job;
         if (stops === undefined) return;
-        restarts.set(item, async () => {
-          const successor = created.get(item);
-          if (successor !== undefined) await removeContainer(this.#engine, successor);
-          // An earlier migration run created the Shoal container, so stop it without removing it.
-          else if (item.job.body === undefined) await stopContainer(this.#engine, item.name);
-          await startContainer(this.#from, stops);
-        });
         await stopContainer(this.#from, stops);
+        lastStarts.set(item, await lastStartOf(this.#from, stops));
       });
-      // An original can write while it stops. Recreate the empty volumes, so that `checkReplaceable` finds no copied
-      // file that is newer than its volume.
-      await each(volumes, async ({ job }) => {
-        if (job.copies && restarts.size > 0) await this.#createVolume({ ...job, replaces: true });
-      });
-      const nextSecondMs = performance.now() + 1_000;
-      await each(volumes, (item) => this.#fillVolume(item));
-      if (volumes.length > 0 && services.length + containers.length > 0) {
-        await createContainers();
-        // An archive has times in whole seconds, so a write in the second of the volume's creation would be missed.
-        await sleep(Math.max(0, nextSecondMs - performance.now()));
+    };
+    const findRestarted = async () => {
+      for (const item of containers) {
+        if (item.job.stops === undefined) continue;
+        const lastStart = await lastStartOf(this.#from, item.job.stops);
+        if (lastStart === undefined || lastStart !== lastStarts.get(item)) return item;
       }
+      return undefined;
+    };
+    try {
+      await checkCopies();
+      await each(volumes, async ({ name, job }) => {
+        if (job.replaces) await checkReplaceable(this.#engine, name, this.#signal);
+      });
+      await each(services, async (item) => {
+        const { make, existing } = item.job;
+        if (make === undefined) return;
+        const id = existing ?? (await this.#createService(parkedSpec(make.body)));
+        created.set(item, id);
+        if (existing === undefined) await verifyService(this.#engine, id, parkedSpec(make.body));
+      });
+      await each(volumes, (item) => this.#createVolume(item.job));
+      // A container uses its volumes from the moment it is created, and files cannot be copied into a volume that is in
+      // use. If there are volumes to copy, the containers are therefore created later.
+      if (volumes.length === 0) await createContainers();
+      hasBegun = true;
+      // A restart of Docker starts a stopped container with the policy `always`. The policy cannot be disabled yet,
+      // because only the new container records it.
+      for (let copies = 1; copies <= MAX_COPIES; copies++) {
+        await stopOriginals();
+        await each(volumes, async (item) => {
+          if (copies > 1 && item.job.copies)
+            await this.#createVolume({ ...item.job, replaces: true });
+          await this.#fillVolume(item);
+        });
+        if ((await findRestarted()) === undefined) break;
+      }
+      // An original can write while it stops.
+      if (services.some(({ job }) => job.stops) || lastStarts.size > 0) await checkCopies();
+      for (const { name } of checks) printLine(`volume ${name}: unchanged in Docker`);
+      if (volumes.length > 0) await createContainers();
+      await each(containers, async ({ job }) => {
+        if (job.stops !== undefined) await setRestartPolicy(this.#from, job.stops, NO_RESTART);
+      });
+      const restarted = await findRestarted();
+      current = restarted ?? current;
+      if (restarted)
+        throw new Error('the container was started again in Docker during the migration');
       await each(services, (item) => this.#startService(item, created.get(item)));
       await each(containers, async ({ name, job }) => {
-        if (job.starts) await startContainer(this.#engine, name);
+        if (!job.starts) return;
+        // A failed run has disabled the restart policy of the container that it left.
+        if (job.body === undefined) await setRestartPolicy(this.#engine, name, job.policy);
+        await startContainer(this.#engine, name);
       });
       await each(containers, async ({ name, job }) => {
         if (job.starts) await verifyStarted(this.#engine, name, this.#signal);
       });
-      restarts.clear();
-      for (const item of containers) {
-        current = item;
-        const { stops } = item.job;
-        if (stops !== undefined) await setRestartPolicy(this.#from, stops, { Name: 'no' });
-        printLine(`container ${item.name}: done`);
-      }
+      for (const { name } of containers) printLine(`container ${name}: done`);
     } catch (error) {
-      for (const [{ kind, name }, restart] of [...restarts].toReversed()) {
-        await restart().then(
-          () => printLine(`${kind} ${name}: restarted in Docker`),
-          (cause: Error) => warn(`${kind} ${name}: failed to restart in Docker: ${cause.message}`),
-        );
-      }
+      if (hasBegun) await this.#returnToDocker(services, containers, created);
       this.#signal.throwIfAborted();
       if (current !== undefined) this.#recordFailure(current, error);
+    }
+  }
+
+  /** Restarts the originals of a group, but only after all of their replacements have stopped. */
+  async #returnToDocker(
+    services: readonly Todo<ServiceJob>[],
+    containers: readonly Todo<ContainerJob>[],
+    created: ReadonlyMap<Item, string>,
+  ): Promise<void> {
+    try {
+      for (const item of services) {
+        const successor = created.get(item) ?? item.job.existing;
+        if (successor !== undefined) await parkService(this.#engine, successor);
+      }
+      for (const item of containers.toReversed()) {
+        const successor = created.get(item) ?? (item.job.body ? undefined : item.name);
+        if (successor !== undefined && item.job.starts)
+          await disableContainer(this.#engine, successor);
+      }
+    } catch (error) {
+      warn(
+        `the originals stay stopped in Docker, because their replacements could not be stopped: ${messageOf(error)}. Run this command again, or with --rollback`,
+      );
+      return;
+    }
+    const attempt = ({ kind, name }: Item, restart: () => Promise<void>) =>
+      restart().catch((error: unknown) => {
+        warn(`${kind} ${name}: failed to restart in Docker: ${messageOf(error)}`);
+      });
+    for (const item of services) {
+      const id = item.job.stops ?? item.job.stopped;
+      if (id === undefined) continue;
+      await attempt(item, async () => {
+        await restartService(this.#from, id);
+        printLine(`service ${item.name}: restarted in Docker`);
+      });
+    }
+    for (const item of containers) {
+      const { stops, policy, starts, body } = item.job;
+      // The replacement from an earlier run was not stopped, so its original must stay disabled.
+      if (stops === undefined || (!starts && body === undefined)) continue;
+      await attempt(item, async () => {
+        await setRestartPolicy(this.#from, stops, policy);
+        if (starts) {
+          await startContainer(this.#from, stops);
+          printLine(`container ${item.name}: restarted in Docker`);
+        }
+        // The new container records the policy, so it is removed last. One from an earlier run can have files, and is kept.
+        const successor = created.get(item);
+        if (successor !== undefined) await removeContainer(this.#engine, successor);
+      });
     }
   }
 
@@ -308,9 +376,8 @@ export class Migration {
 
   async #fillVolume({ name, job }: Todo<VolumeJob>): Promise<void> {
     if (job.copies) {
-      const image = await this.#helper();
       const progress = showBytes(`of volume ${name} copied`);
-      const bytes = await copyVolume(this.#from, this.#engine, image, name, progress, this.#signal);
+      const bytes = await copyVolume(await this.#volumeHosts(), name, progress, this.#signal);
       clearProgress();
       printLine(`volume ${name}: done (${bytes} bytes, verified)`);
     } else printLine(`volume ${name}: done`);

@@ -7,16 +7,18 @@ import type {
   VolumeJson,
 } from '../../../shared/docker/api/engine.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
+import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
+import { warn } from '../../output/io/output.ts';
 import { volumePath } from '../../volume/io/volume-file.ts';
 import { namesOf } from '../image-names.ts';
-import type { ShoalSnapshot, ShoalVolume } from '../snapshots.ts';
+import type { DockerSnapshot, NodeVolume, ShoalSnapshot, ShoalVolume } from '../snapshots.ts';
 
-/** Reads the objects that already exist in Shoal. Only the volumes named in `volumes` are inspected. */
+/** Reads the objects that already exist in Shoal. Only the volumes that Docker also has are inspected. */
 export async function readShoalSnapshot(
   engine: Engine,
-  volumes: ReadonlySet<string>,
+  old: Pick<DockerSnapshot, 'volumes' | 'nodes'>,
 ): Promise<ShoalSnapshot> {
   const info = await engine.get<InfoJson>('/info');
   const isManager = info.Swarm.LocalNodeState === 'active' && info.Swarm.ControlAvailable;
@@ -26,6 +28,7 @@ export async function readShoalSnapshot(
   return {
     hostname: info.Name,
     isManager,
+    isWorker: !isManager && info.Swarm.LocalNodeState !== 'inactive',
     logDriver: info.LoggingDriver,
     nodes: await ofCluster<NodeJson>('/nodes'),
     services: await ofCluster<ServiceJson>('/services'),
@@ -35,9 +38,25 @@ export async function readShoalSnapshot(
     containers: await Promise.all(
       listed.map(({ Id }) => engine.get<ContainerInspectJson>(`/containers/${Id}/json`)),
     ),
-    volumes: await readVolumes(engine, volumes),
+    volumes: await readVolumes(engine, new Set(old.volumes.map(({ Name }) => Name))),
+    nodeVolumes: isManager && old.nodes.length > 1 ? await readNodeVolumes(engine) : [],
     images: new Set(images.flatMap((image) => [image.Id, ...namesOf(image)])),
   };
+}
+
+async function readNodeVolumes(engine: Engine): Promise<NodeVolume[]> {
+  const { Volumes, Warnings } = await engine.get<VolumeOverviewJson>(
+    '/cluster/volumes?skipSizes=1',
+  );
+  for (const warning of Warnings) warn(warning);
+  return Volumes.filter(({ ID, Copy }) => ID === '' && Copy !== 'outdated').flatMap((row) =>
+    row.Nodes.map(({ Hostname: hostname }) => ({
+      name: row.Name,
+      hostname,
+      labels: row.Labels,
+      isExternal: row.External === true,
+    })),
+  );
 }
 
 type VolumesResponse = Readonly<{ Volumes: readonly VolumeJson[] | null }>;

@@ -1,5 +1,6 @@
 import { locationChange } from '../../../agent/api/engine/routes/volume-locations.ts';
 import { replacementRequest } from '../../../agent/api/engine/routes/volume-replacements.ts';
+import { volumeLabels } from '../../../agent/api/engine/routes/volumes.ts';
 import { NO_CONTENT, type Operation, returns, type Section } from './operation.ts';
 import { array, boolean, fromCodec, integer, object, ref, string, stringMap } from './schema.ts';
 
@@ -118,6 +119,13 @@ export const VOLUMES: Section = {
         'skipSizes?': boolean('Do not measure local volumes.'),
       },
       responses: returns('The volumes.', ref('VolumeOverview')),
+    },
+    'POST /volumes/{name}/labels': {
+      id: 'VolumeAddLabels',
+      summary: 'Add labels to a volume of this host',
+      description: 'A label replaces an existing one with the same key. Other labels are kept.',
+      body: { schema: fromCodec(volumeLabels, { Labels: 'The labels to add.' }) },
+      responses: NO_CONTENT,
     },
     'GET /cluster/volume-locations': {
       id: 'VolumeLocationList',

@@ -107,7 +107,7 @@ audit --since=1h --user=U --limit=5
 volume backup --pause | data data.tar.gz
 volume restore | data data.tar.gz
 volume move --to=H2 --from=H1 --remove-source --allow-downtime | data
-migrate --from=A --plan --yes -y --service=S --stop-old --live --volumes-copied
+migrate --from=A --plan --yes -y --service=S --stop-old --no-stop-old --live --volumes-copied
 migrate --from=A --rollback
 attach --no-stdin --detach-keys=K | web.1
 cp | web.1:/etc .

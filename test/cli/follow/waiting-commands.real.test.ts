@@ -149,7 +149,6 @@ const TIMERS = {
   'follow/io/follow.ts': 'follows operations',
   'follow/io/interruptible.ts': 'limits the cleanup after Ctrl-C',
   'maintenance/io/heartbeat.ts': 'changes the heartbeat period in steps',
-  'migrate/io/run.ts': 'waits once for the second after the creation of a volume',
   'migrate/io/verify.ts': 'gives a container time to fail',
   'provision/io/download.ts': 'ends a download that stalls',
   'provision/io/join.ts': 'repeats a join, before this host is in a cluster',

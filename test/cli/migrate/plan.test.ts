@@ -10,6 +10,7 @@ import {
   MIGRATE_COPY_LABEL,
   MIGRATE_SOURCE_LABEL,
   MIGRATE_STOPPED_LABEL,
+  MIGRATE_VERIFIED_LABEL,
 } from '../../../shared/labels/names.ts';
 import {
   container,
@@ -61,6 +62,21 @@ const task = (name: string, volumeName: string) =>
       Labels: { 'com.docker.swarm.task.id': 't', 'com.docker.swarm.service.name': name },
     },
   });
+const STOPPED_AT_MS = 5_000;
+const stoppedOnH2 = (one: ReturnType<typeof service>) => ({
+  ...one,
+  UpdatedAt: new Date(STOPPED_AT_MS).toISOString(),
+  Spec: stoppedSpec(one.Spec, ['h2']),
+});
+const copyOnH2 = (name: string, atMs = STOPPED_AT_MS + 1, copy = 'whole') => ({
+  name,
+  hostname: 'h2',
+  isExternal: false,
+  labels: {
+    [MIGRATE_COPY_LABEL]: copy,
+    [MIGRATE_VERIFIED_LABEL]: JSON.stringify({ host: 'h2', digest: 'd', atMs }),
+  },
+});
 const dbWorld = {
   services: [db],
   hostsOf: new Map([['id-db', ['h1']]]),
@@ -81,9 +97,7 @@ for (const [title, old, now, options, expected] of [
     { services: [web] },
     {},
     {},
-    [
-      'service web wait: uses port 80/tcp in Docker: use --stop-old to stop the Docker original first',
-    ],
+    ['service web wait: uses port 80/tcp in Docker: omit --no-stop-old'],
   ],
   [
     '--stop-old frees the published port of a service',
@@ -154,7 +168,7 @@ for (const [title, old, now, options, expected] of [
     {},
     {},
     [
-      'volume data wait: in use by service db: use --stop-old, or use --live and accept a possibly inconsistent copy',
+      'volume data wait: in use by service db: omit --no-stop-old',
       'service db wait: the volume data cannot be copied yet',
     ],
   ],
@@ -166,13 +180,13 @@ for (const [title, old, now, options, expected] of [
     ['volume data make', 'service db make: will be stopped in Docker first'],
   ],
   [
-    '--live copies a volume while it is in use',
+    '--live copies a volume while it is in use, and starts no second writer',
     dbWorld,
     {},
     { live: true },
     [
       'volume data make: may be inconsistent, because service db can write to it during the copy',
-      'service db make: also keeps running in Docker',
+      'service db wait: service db can write to volume data in Docker: omit --no-stop-old',
     ],
   ],
   [
@@ -197,7 +211,7 @@ for (const [title, old, now, options, expected] of [
     },
     {},
     [
-      'volume data wait: in use by service db: use --stop-old, or use --live and accept a possibly inconsistent copy',
+      'volume data wait: in use by service db: omit --no-stop-old',
       'service db wait: the volume data cannot be copied yet',
     ],
   ],
@@ -292,10 +306,10 @@ for (const [title, old, now, options, expected] of [
   [
     '--volumes-copied pins a stopped service to the host that has its volumes',
     {
-      services: [{ ...db, Spec: stoppedSpec(db.Spec, ['h2']) }],
+      services: [stoppedOnH2(db)],
       nodes: [node('n1', 'h1'), node('n2', 'h2')],
     },
-    { nodes: [node('x2', 'h2')] },
+    { nodes: [node('x2', 'h2')], nodeVolumes: [copyOnH2('data')] },
     { volumesCopied: true },
     ['service db make: a constraint is added to pin the service to h2, which has its volume'],
   ],
@@ -334,9 +348,7 @@ for (const [title, old, now, options, expected] of [
     },
     {},
     STOP,
-    [
-      'volume data wait: in use by service db: stop the service on a Docker manager, or use --live and accept a possibly inconsistent copy',
-    ],
+    ['volume data wait: in use by service db: stop the service on a Docker manager'],
   ],
   [
     'labels and availability are copied to the node with the same hostname',
@@ -447,7 +459,7 @@ test('macvlan services migrate together, after their config network and after th
   t.deepEqual(planned(old, {}, { only: ['a'] }), [
     'network range make',
     'network lan make: requires the configuration network range on every host: run this command on each host first',
-    'service a wait: uses addresses on network lan in Docker: use --stop-old to stop the Docker original first',
+    'service a wait: uses addresses on network lan in Docker: omit --no-stop-old',
   ]);
   const { groups, networks } = plan({ ...OLD, ...old }, NEW, { ...OPTIONS, ...STOP });
   t.deepEqual(
@@ -490,7 +502,7 @@ test('a workload that writes to a bind does not run in both Docker and Shoal', (
   const migrated = ['service db make', 'container app make'];
   t.deepEqual(verdicts('/srv/db', true), ['service db wait', 'container app wait']);
   t.deepEqual(verdicts('/srv/db', true, {}, STOP), migrated);
-  t.deepEqual(verdicts('/srv/db', true, elsewhere), migrated);
+  t.deepEqual(verdicts('/srv/db', true, elsewhere), ['service db wait', 'container app wait']);
   t.deepEqual(verdicts('/srv/db', false), migrated);
   t.deepEqual(verdicts('/var/run/docker.sock', true), migrated);
 });
@@ -510,12 +522,111 @@ test('a service without tasks waits until the host of its volume is known', (t) 
   t.regex(idle([], { volumesCopied: true, only: ['db'] }), /db make: .*constraint/);
   t.regex(idle(['node.hostname == H2']), /db wait: run this command on h2/);
   t.regex(idle(['node.id==n2']), /db wait: run this command on h2/);
-  t.is(idle(['node.id==n2'], { volumesCopied: true }), 'service db make');
+  t.regex(idle(['node.id==n2'], { volumesCopied: true }), /db wait: .* has no copy from h2/);
   t.is(idle(['node.hostname==h1']), 'service db make');
   t.is(
     idle([], {}, { nodes: nodes.slice(0, 1) }),
     'service db make: a constraint is added to pin the service to h1, which has its volume',
   );
+});
+
+test('--volumes-copied starts a service only with a current copy from each host', (t) => {
+  const nodes = [node('n1', 'h1'), node('n2', 'h2')];
+  const verdict = (
+    nodeVolumes: ShoalSnapshot['nodeVolumes'],
+    one = stoppedOnH2(db),
+    only: string[] = [],
+  ) => {
+    const old = { nodes, services: [one], hostsOf: new Map([['id-db', ['h2']]]) };
+    const lines = planned(old, { nodes, nodeVolumes }, { ...STOP, volumesCopied: true, only });
+    return lines.at(-1)?.split(/[ :]/)[2];
+  };
+  const copy = copyOnH2('data');
+  t.is(verdict([copy]), 'make');
+  t.is(verdict([]), 'wait');
+  t.is(verdict([], undefined, ['db']), 'wait');
+  t.is(verdict([copyOnH2('data', STOPPED_AT_MS - 1)]), 'wait', 'copied before the stop');
+  t.is(verdict([copyOnH2('data', undefined, 'in-use')]), 'wait');
+  t.is(verdict([{ ...copy, labels: { [MIGRATE_COPY_LABEL]: 'whole' } }]), 'wait', 'interrupted');
+  t.is(verdict([{ ...copy, labels: {} }]), 'wait');
+  t.is(verdict([{ ...copy, labels: {} }], undefined, ['db']), 'make');
+  t.is(verdict([copy], { ...stoppedOnH2(db), Spec: db.Spec }), 'stop', 'the original still runs');
+  const slots = stoppedOnH2(service('db', volumeMount('data-{{.Task.Slot}}')));
+  t.is(verdict([copyOnH2('data-1')], slots), 'wait');
+  t.is(verdict([copyOnH2('data-1'), copyOnH2('data-2')], slots), 'make');
+});
+
+const NFS = { type: 'nfs', o: 'addr=192.0.2.1', device: ':/export/db' };
+for (const [title, Driver, options] of [
+  ['a plugin volume', 'rexray', {}],
+  ['an NFS volume', 'local', NFS],
+  ['a block device', 'local', { type: 'ext4', device: '/dev/sdb' }],
+  ['a volume that binds a host path', 'local', { type: 'none', o: 'bind', device: '/srv/db' }],
+] as const) {
+  test(`${title} is never written by both Docker and Shoal`, (t) => {
+    const VolumeOptions = { DriverConfig: { Name: Driver, Options: options } };
+    const Mounts = [{ Type: 'volume', Source: 'data', Target: '/data', VolumeOptions }];
+    const verdicts = (old: Partial<DockerSnapshot>, chosen: Partial<Options>) =>
+      planned(
+        { images: [WEB], volumes: [volume('data', { Driver, Options: options })], ...old },
+        {},
+        chosen,
+      )
+        .filter((line) => /^(service|container)/.test(line))
+        .map((line) => line.split(':')[0]);
+    const services = [service('db', { Mounts })];
+    const containers = [container('app', mounted('data'))];
+    t.deepEqual(verdicts({ services, volumes: [] }, {}), ['service db wait']);
+    t.deepEqual(verdicts({ services: [db] }, { live: true }), ['service db wait']);
+    t.deepEqual(verdicts({ containers }, {}), ['container app wait']);
+    const both = { services, containers };
+    t.deepEqual(verdicts(both, STOP), ['service db make', 'container app make']);
+    t.deepEqual(verdicts(both, { ...STOP, only: ['db'] }), ['service db wait']);
+    t.deepEqual(verdicts(both, { ...STOP, only: ['app'] }), ['container app wait']);
+    const withStopped = (Name: string) => {
+      const State = { Running: false, Status: 'exited', ExitCode: 137 };
+      const app = container('app', { State, ...mounted('data') }, { RestartPolicy: { Name } });
+      return verdicts({ services, containers: [app] }, { ...STOP, only: ['db'] }).join();
+    };
+    for (const policy of ['always', 'on-failure']) t.is(withStopped(policy), 'service db wait');
+    for (const policy of ['no', 'unless-stopped']) t.is(withStopped(policy), 'service db make');
+  });
+}
+
+test('workloads that write to nested paths or exports migrate together', (t) => {
+  const bind = (Source: string) => ({ Mounts: [{ Type: 'bind', Source, Destination: '/d' }] });
+  const old = {
+    ...OLD,
+    images: [WEB],
+    volumes: [
+      volume('one', { Options: NFS }),
+      volume('two', { Options: { type: 'nfs', device: 'files:/export' } }),
+    ],
+    containers: [
+      container('a', bind('/srv/db')),
+      container('b', bind('/srv/db/wal/')),
+      container('c', bind('/srv/db2')),
+      container('d', mounted('one')),
+      container('e', mounted('two')),
+    ],
+  };
+  const { groups } = plan(old, NEW, { ...OPTIONS, ...STOP });
+  t.deepEqual(
+    groups.map(({ containers }) => containers.map(({ name }) => name).join('')),
+    ['ab', 'c', 'de'],
+  );
+  t.regex(
+    planned(old, {}, { ...STOP, only: ['a'] }).join(),
+    /a wait: container b can write to host path \/srv\/db in/,
+  );
+});
+
+test('a service that was started again in Docker after its migration is stopped again', (t) => {
+  const Spec = { ...stoppedSpec(web.Spec, []), Mode: web.Spec.Mode };
+  t.deepEqual(planned({ services: [{ ...web, Spec }] }, {}, STOP), [
+    'service web make: will be stopped in Docker first',
+  ]);
+  t.deepEqual(stoppedSpec(Spec, []).Mode, { Replicated: { Replicas: 0 } });
 });
 
 const nodesOf = (...names: string[]) => names.map((name) => node(name, name));

@@ -2,12 +2,13 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
 import { openMigration } from '../../../cli/migrate/io/open.ts';
 import { Migration } from '../../../cli/migrate/io/run.ts';
+import { checkReplaceable } from '../../../cli/migrate/io/volumes.ts';
 import { itemsOf } from '../../../cli/migrate/plan-types.ts';
 import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { MIGRATE_HELPER_LABEL } from '../../../shared/labels/names.ts';
@@ -100,7 +101,6 @@ test('an outdated copy is neither used nor replaced if Docker has no container o
   await t.notThrowsAsync(migrateAndRollBack, 'only the copy has changed');
 
   docker.volumes.set('data', { rows: 'from Docker' });
-  docker.modifiedAt = new Date(Date.now() + 3_600_000);
   await t.throwsAsync(migrate, { message: /^failed to migrate 1 object/ });
   t.is(await readFile(rows, 'utf8'), 'from Shoal');
   t.deepEqual(await engine.get('/services'), []);
@@ -111,6 +111,32 @@ test('an outdated copy is neither used nor replaced if Docker has no container o
   await migrateAndRollBack();
   t.is(await readFile(rows, 'utf8'), 'from Docker');
   await t.notThrowsAsync(migrate, 'the files are equal');
+});
+
+test('a copy is replaced depending on its content, and not on its modification times', async (t) => {
+  const { host, docker, engine, open } = await setUp(t);
+  docker.services.clear();
+  docker.modifiedAt = new Date(Date.now() + 3_600_000);
+  const migration = await open();
+  await migration.run(migration.plan(STOP));
+  const check = () => checkReplaceable(engine, 'data', new AbortController().signal);
+  await t.notThrowsAsync(check);
+  const rows = join(host.folder, 'volumes/data/_data/rows');
+  await writeFile(rows, 'two\n');
+  await utimes(rows, 1, 1);
+  await t.throwsAsync(check, { message: /it was modified/ });
+});
+
+test('the migration continues when Docker restarts during its requests', async (t) => {
+  const { host, docker, open } = await setUp(t);
+  const seen = new Set<string>();
+  docker.restartsAt = (call) =>
+    !call.includes('exec') && !seen.has(call) && Boolean(seen.add(call));
+  const migration = await open();
+  await migration.run(migration.plan(STOP));
+  t.true(seen.has('POST /services/old-db/update'));
+  t.deepEqual(modeOf(docker), STANDS_STILL);
+  t.is(await readFile(join(host.folder, 'volumes/data/_data/rows'), 'utf8'), 'one\n');
 });
 
 test('a service that Shoal rejects is not stopped in Docker', async (t) => {
@@ -173,9 +199,11 @@ test('the old service restarts when the user interrupts the migration', async (t
   };
   const sides = { from: new Engine(docker.address, false, ''), engine };
   const { plan } = await open();
-  const moved = new Migration(sides, { nodeId: 'n1', role: 'manager' }, controller.signal).run(
-    plan(STOP),
-  );
+  const moved = new Migration(
+    sides,
+    { hostname: 'h1', nodeId: 'n1', role: 'manager' },
+    controller.signal,
+  ).run(plan(STOP));
   await t.throwsAsync(moved, { message: 'enough' });
   t.deepEqual(modeOf(docker), RUNS);
   t.deepEqual([...docker.services.keys()], ['old-db']);
@@ -185,7 +213,7 @@ test('the old service restarts when the user interrupts the migration', async (t
 test("the old service restarts when the migration's terminal is closed", async (t) => {
   const { host, docker } = await setUp(t);
   const socket = `unix://${host.socketPath}`;
-  const words = ['--host', socket, 'migrate', '--from', docker.address, '--stop-old', '--yes'];
+  const words = ['--host', socket, 'migrate', '--from', docker.address, '--yes'];
   const child = spawn(process.execPath, [CLI, ...words], { stdio: 'pipe' });
   docker.onArchive = () => {
     child.stdout.destroy();

@@ -34,6 +34,7 @@ export const OLD: DockerSnapshot = {
 export const NEW: ShoalSnapshot = {
   hostname: 'h1',
   isManager: true,
+  isWorker: false,
   nodes: [node('x1', 'h1')],
   services: [],
   networks: [],
@@ -41,6 +42,7 @@ export const NEW: ShoalSnapshot = {
   secrets: [],
   containers: [],
   volumes: new Map(),
+  nodeVolumes: [],
   images: new Set(),
 };
 

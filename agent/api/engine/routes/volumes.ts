@@ -57,6 +57,8 @@ export const volumeCreate = struct<
   cluster: ['ClusterVolumeSpec', maybe(clusterVolumeSpec)],
 });
 
+export const volumeLabels = struct<Pick<VolumeSpec, 'labels'>>({ labels: ['Labels', textMap] });
+
 /** As in Docker, a name refers to this host's local volume if there is one, and otherwise to a cluster volume. */
 export function volumeRoutes(deps: Deps): Route[] {
   return [
@@ -69,6 +71,7 @@ export function volumeRoutes(deps: Deps): Route[] {
     ['GET /volumes/{name}', (call) => inspect(deps, call)],
     ['DELETE /volumes/{name}', (call) => remove(deps, call)],
     ['GET /volumes/{name}/state', (call) => state(deps, call)],
+    ['POST /volumes/{name}/labels', (call) => addLabels(deps, call)],
     ['GET /volumes/{name}/archive', (call) => pack(deps, call)],
     ['POST /volumes/{name}/archive', (call) => restore(deps, call)],
   ];
@@ -251,6 +254,12 @@ async function create(deps: Deps, call: Call): Promise<Reply> {
   for (const warning of await checkLocalVolumes(deps, [{ name }])) deps.log.warn(warning);
   const volume = await deps.volumes.ensure(name, { driver, labels, options: driverOptions });
   return json(volumeJson(volume), 201);
+}
+
+async function addLabels({ volumes }: Deps, call: Call): Promise<Reply> {
+  const { labels } = volumeLabels.decode(await call.json(), '');
+  await volumes.addLabels(call.params.name ?? '', labels);
+  return empty(204);
 }
 
 /** The Docker client sends a `ClusterVolumeSpec` only with flags such as `--type`, so the driver's name also decides. */

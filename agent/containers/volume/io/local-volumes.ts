@@ -152,6 +152,12 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     return marked;
   }
 
+  async addLabels(name: string, labels: Volume['labels']): Promise<void> {
+    const volume = await this.recorded(name);
+    if (volume === undefined) throw new ShoalError('not-found', `get ${name}: no such volume`);
+    await this.mark({ ...volume, labels: { ...volume.labels, ...labels } }, {});
+  }
+
   /** Renames a volume. Its metadata is valid under both names, so a crash between the steps does no harm. */
   async setAside(volume: Volume, name: string): Promise<void> {
     const home = join(this.#directory, volume.name);
