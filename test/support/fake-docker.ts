@@ -147,6 +147,7 @@ export class FakeDocker {
         this.helperImages--;
         return { body: [] };
       case 'GET containers':
+        if (query.has('filters')) return { body: [] };
         return { body: [...this.containers.keys()].map((Id) => ({ Id, Labels: {} })) };
       case 'GET containers json':
         return { body: this.containers.get(id) };

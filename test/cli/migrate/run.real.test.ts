@@ -130,9 +130,9 @@ test('a copy is replaced depending on its content, and not on its modification t
 test('the migration continues when Docker restarts during its requests', async (t) => {
   const { host, docker, open } = await setUp(t);
   const seen = new Set<string>();
+  const migration = await open();
   docker.restartsAt = (call) =>
     !call.includes('exec') && !seen.has(call) && Boolean(seen.add(call));
-  const migration = await open();
   await migration.run(migration.plan(STOP));
   t.true(seen.has('POST /services/old-db/update'));
   t.deepEqual(modeOf(docker), STANDS_STILL);
