@@ -245,8 +245,8 @@ function planContainer(
   if (member.problems.length > 0) return { ...item, verdict: 'no', notes: member.problems };
   const { runs, starts, policy } = member;
   const isStopping = stopping.has(member.name);
-  const stops = isStopping || !runs ? member.old.Id : undefined;
   const isDormant = !runs && runsOrRestarts(member.old);
+  const stops = isStopping || isDormant || (!runs && starts) ? member.old.Id : undefined;
   const isDone =
     here === 'same' && !isStopping && !member.wasStopped && !isDormant && !isDuplicate(member);
   if (isDone) return { ...item, verdict: 'there', notes: [] };
@@ -255,8 +255,8 @@ function planContainer(
   const notes = [
     ...member.notes,
     ...(isStopping ? ['will be stopped in Docker first'] : []),
-    ...(stops === undefined ? ['also keeps running in Docker'] : []),
-    ...(!runs && restarts(member.old.HostConfig.RestartPolicy)
+    ...(runs && !isStopping ? ['also keeps running in Docker'] : []),
+    ...(isDormant
       ? ['its restart policy in Docker will be disabled']
       : []),
     ...(starts ? [] : ['will not be started, because it is not running in Docker']),

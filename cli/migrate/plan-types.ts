@@ -86,7 +86,7 @@ export type ServiceJob = Readonly<{
 export type ContainerJob = Readonly<{
   /** The body of the create request, or undefined if the new container already exists. */
   body: object | undefined;
-  /** The ID of the Docker container to keep stopped, or undefined if it keeps running. */
+  /** The ID of the Docker container to stop and to keep from restarting, or undefined if it is left as it is. */
   stops: string | undefined;
   /** The restart policy that the running one of the two containers has. */
   policy: RestartPolicy;

@@ -101,7 +101,8 @@ function containerCandidates(old: DockerSnapshot, now: ShoalSnapshot): Candidate
     // Also roll back a Shoal container that was meant to run, but failed or never started.
     const starts = here.State.Running || here.Config.Labels?.[MIGRATE_STARTS_LABEL] !== undefined;
     const restartPolicy = originalPolicy(source, here);
-    if (!starts && !restarts(restartPolicy)) return [];
+    const wasDisabled = restarts(restartPolicy) && !restarts(source.HostConfig.RestartPolicy);
+    if (!starts && !wasDisabled) return [];
     const successor = containerKey(nameOf(here));
     return [{ item: { ...item, restartPolicy, starts }, successor, writes }];
   });
