@@ -1,3 +1,4 @@
+import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { LogSubscriptionChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
@@ -16,6 +17,7 @@ export type LogPublisherDeps = Readonly<{
   nodeId: string;
   /** Returns the container and service of a task, or undefined if the task has no container. */
   find(taskId: string): Readonly<{ containerId: string; serviceId: string }> | undefined;
+  clock: Pick<Clock, 'now'>;
   log: Log;
 }>;
 
@@ -102,16 +104,29 @@ export class LogPublisher {
   ): AsyncGenerator<Batch> {
     const found = this.#deps.find(taskId);
     if (found === undefined) return;
-    const { nodeId, runtime } = this.#deps;
+    const { nodeId, runtime, clock } = this.#deps;
     const { containerId, serviceId } = found;
     const seen = subscription.resume?.seen.find((position) => position.taskId === taskId);
     const isUnseen = linesAfter(seen);
     const toMessages = subscription.acceptsBlocks === true ? blockMessages : lineMessages;
-    const query = queryOf(subscription, seen?.at);
-    const isWanted: LineFilter = (line) => matchLine(line, query) === 'show' && isUnseen(line);
-    for await (const block of runtime.logBlocks(containerId, query, signal))
-      yield toMessages({ nodeId, serviceId, taskId }, block, isWanted);
+    const whole = queryOf(subscription, seen?.at);
+    const { followedMs = 0 } = subscription;
+    const isLate = followedMs > 0 && whole.tail >= 0;
+    for (const query of isLate ? splitAt(whole, clock.now() - followedMs) : [whole]) {
+      const isWanted: LineFilter = (line) => matchLine(line, query) === 'show' && isUnseen(line);
+      for await (const block of runtime.logBlocks(containerId, query, signal))
+        yield toMessages({ nodeId, serviceId, taskId }, block, isWanted);
+    }
   }
+}
+
+/** Splits a query into the tail of the lines before `startMs`, and all lines from then on. */
+function splitAt(query: LogQuery, startMs: number): LogQuery[] {
+  const sinceMs = Math.floor(startMs);
+  // Both limits are inclusive.
+  const before = { ...query, follow: false, untilMs: sinceMs - 0.001 };
+  const after = { ...query, tail: -1, sinceMs: Math.max(query.sinceMs, sinceMs) };
+  return query.tail === 0 ? [after] : [before, after];
 }
 
 /** Yields all lines, then throws if any task's log could not be read. */

@@ -16,7 +16,7 @@ import type { Random } from '../../../shared/random.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { agentClusterInfo } from '../../model/nodes/agent-cluster-info.ts';
 import type { WatchableStore } from '../../store/types.ts';
-import { Positions } from './positions.ts';
+import { delayedBy, Positions } from './positions.ts';
 import { resolveSelector, tasksByNode } from './select.ts';
 import { LocalSubscription, NODE_TIMEOUT_MS, type PublicationEnd } from './subscription.ts';
 import { toBatch } from './wire.ts';
@@ -105,11 +105,13 @@ export class LogBroker {
   /** Follows logs in rounds. A round lasts until a stream breaks, and the next resumes from the last positions read. */
   async *#follow(first: LogSubscription, signal: AbortSignal): AsyncGenerator<LogBatch> {
     const positions = new Positions();
+    const { clock } = this.#deps;
+    const startMs = clock.monotonicMs();
     let subscription = first;
     while (!signal.aborted) {
       yield* this.#round(subscription, positions, signal);
-      subscription = resumed(first, positions);
-      await sleepOrAbort(this.#deps.clock, ROUND_PAUSE_MS, signal);
+      await sleepOrAbort(clock, ROUND_PAUSE_MS, signal);
+      subscription = delayedBy(resumed(first, positions), clock.monotonicMs() - startMs);
     }
   }
 
@@ -273,11 +275,13 @@ export class LogBroker {
     signal: AbortSignal,
   ): Promise<boolean> {
     const { peers, clock, log } = this.#deps;
+    const startMs = clock.monotonicMs();
+    let request = subscription;
     while (!signal.aborted) {
       let hasStarted = false;
       let isOld = true;
       try {
-        const messages = peers.logs(address, subscription, signal);
+        const messages = peers.logs(address, request, signal);
         await part(
           (async function* () {
             for await (const message of messages) {
@@ -297,6 +301,7 @@ export class LogBroker {
         if (subscription.options?.follow !== true) return false;
         if (hasStarted) return part(emptyStream()).then(() => false);
         await sleepOrAbort(clock, PEER_RETRY_MS, signal);
+        request = delayedBy(subscription, clock.monotonicMs() - startMs);
       }
     }
     return false;

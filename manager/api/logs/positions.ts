@@ -1,4 +1,10 @@
-import type { LogMessage, LogPosition } from '../../../shared/gen/shoal/v1/logs.ts';
+import type { LogMessage, LogPosition, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
+
+/** Returns a subscription that is sent `delayMs` later than it was created. */
+export function delayedBy(subscription: LogSubscription, delayMs: number): LogSubscription {
+  if (subscription.options?.follow !== true) return subscription;
+  return { ...subscription, followedMs: (subscription.followedMs ?? 0) + delayMs };
+}
 
 /**
  * Tracks how far each task's log was read, as a timestamp and a count, because lines of one write share a timestamp.

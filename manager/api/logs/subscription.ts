@@ -11,6 +11,7 @@ import type {
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { ReadView } from '../../store/types.ts';
+import { delayedBy } from './positions.ts';
 import { matches, tasksByNode } from './select.ts';
 
 /** Number of batches buffered for a slow reader before the agents' streams are blocked. */
@@ -53,12 +54,14 @@ export class LocalSubscription {
   readonly #deps: SubscriptionDeps;
   readonly #subscription: LogSubscription;
   readonly #selector: LogSelector;
+  readonly #createdAtMs: number;
   readonly #requests = new Map<string, NodeRequest>();
 
   constructor(deps: SubscriptionDeps, subscription: LogSubscription, selector: LogSelector) {
     this.#deps = deps;
     this.#subscription = subscription;
     this.#selector = selector;
+    this.#createdAtMs = deps.clock.monotonicMs();
   }
 
   get isFollowing(): boolean {
@@ -67,7 +70,7 @@ export class LocalSubscription {
 
   /** Requests logs from every node that has matching tasks and a session on this manager. */
   start(): void {
-    for (const [nodeId, taskIds] of this.#tasks()) this.#requestLogs(nodeId, taskIds);
+    for (const [nodeId, taskIds] of this.#tasks()) this.#requestLogs(nodeId, taskIds, this.#subscription);
     this.#endWhenDone();
   }
 
@@ -76,7 +79,9 @@ export class LocalSubscription {
     if (!this.isFollowing || !matches(this.#selector, task) || !hasStarted(task)) return;
     const present = this.#requests.get(task.nodeId)?.taskIds;
     if (present?.has(task.id)) return;
-    this.#requestLogs(task.nodeId, new Set([...(present ?? []), task.id]));
+    const ageMs = this.#deps.clock.monotonicMs() - this.#createdAtMs;
+    const taskIds = new Set([...(present ?? []), task.id]);
+    this.#requestLogs(task.nodeId, taskIds, delayedBy(this.#subscription, ageMs));
   }
 
   /**
@@ -166,8 +171,8 @@ export class LocalSubscription {
     return tasksByNode(this.#deps.view, this.#selector, isWanted);
   }
 
-  #requestLogs(nodeId: string, taskIds: Set<string>): void {
-    const change = { subscription: this.#subscription, close: false, taskIds: [...taskIds] };
+  #requestLogs(nodeId: string, taskIds: Set<string>, subscription: LogSubscription): void {
+    const change = { subscription, close: false, taskIds: [...taskIds] };
     if (!this.#deps.send(nodeId, change)) return; // the node has no session on this manager
     const progressMs = this.#deps.clock.monotonicMs();
     const publishing = this.#requests.get(nodeId)?.publishing ?? 0;

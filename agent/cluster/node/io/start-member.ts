@@ -595,6 +595,7 @@ export async function startMember(
         ? undefined
         : { containerId, serviceId };
     },
+    clock,
     log,
   });
   member = new ClusterMember({

@@ -39,7 +39,14 @@ export interface LogSubscription {
    * True if the reader supports `LogMessage.block`. A manager of an older version drops this field when it forwards the
    * subscription, so an agent sends blocks only if the reader and every manager in between support them.
    */
-  acceptsBlocks?: boolean | undefined;
+  acceptsBlocks?:
+    | boolean
+    | undefined;
+  /**
+   * The time since the reader started to follow. The tail limit does not apply to the lines of that period. It is a
+   * duration, so that it does not depend on the nodes' clocks being synchronized.
+   */
+  followedMs?: number | undefined;
 }
 
 export interface LogResume {
@@ -303,6 +310,7 @@ function createBaseLogSubscription(): LogSubscription {
     resume: undefined,
     batched: false,
     acceptsBlocks: undefined,
+    followedMs: undefined,
   };
 }
 
@@ -325,6 +333,9 @@ export const LogSubscription: MessageFns<LogSubscription> = {
     }
     if (message.acceptsBlocks !== undefined) {
       writer.uint32(48).bool(message.acceptsBlocks);
+    }
+    if (message.followedMs !== undefined) {
+      writer.uint32(57).double(message.followedMs);
     }
     return writer;
   },
@@ -390,6 +401,14 @@ export const LogSubscription: MessageFns<LogSubscription> = {
             message.acceptsBlocks = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 57) {
+              break;
+            }
+
+            message.followedMs = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -419,6 +438,7 @@ export const LogSubscription: MessageFns<LogSubscription> = {
       : undefined;
     message.batched = object.batched ?? false;
     message.acceptsBlocks = object.acceptsBlocks ?? undefined;
+    message.followedMs = object.followedMs ?? undefined;
     return message;
   },
 };

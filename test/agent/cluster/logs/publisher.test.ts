@@ -21,6 +21,7 @@ async function publish(acceptsBlocks: boolean | undefined): Promise<readonly Log
     },
     nodeId: 'n1',
     find: (taskId) => (taskId === 't1' ? { containerId: 'c1', serviceId: 's1' } : undefined),
+    clock: { now: () => 0 },
     log: silentLog,
   });
   publisher.handle(
@@ -69,6 +70,7 @@ test('ending a subscription releases logs that have unread lines', async (t) => 
     session: { publishLogs: () => new Promise(() => undefined) },
     nodeId: 'n1',
     find: () => ({ containerId: 'c1', serviceId: 's1' }),
+    clock: { now: () => 0 },
     log: silentLog,
   });
   const subscription = { id: 'sub', options: { stdout: true, follow: true } };
@@ -77,4 +79,39 @@ test('ending a subscription releases logs that have unread lines', async (t) => 
   await new Promise((resolve) => setImmediate(resolve));
   publisher.handle(LogSubscriptionChange.fromPartial({ subscription, close: true }));
   await t.notThrowsAsync(left.promise);
+});
+
+test('the tail limit does not apply to lines that were written after the reader started to follow', async (t) => {
+  const lines = [1, 2, 6, 7, 8].map((second) => `2026-01-01T00:00:0${second}.000000000Z stdout F ${second}\n`);
+  const follow = async (tail: number, followedMs: number) => {
+    const published = Promise.withResolvers<string>();
+    const publisher = new LogPublisher({
+      runtime: {
+        async *logBlocks(_id, query) {
+          yield Buffer.from(lines.slice(query.tail < 0 ? 0 : Math.max(0, lines.length - query.tail)).join(''));
+        },
+      },
+      session: {
+        async publishLogs(_id, batches) {
+          let text = '';
+          for await (const batch of batches) {
+            text += batch.map(({ data }) => data).join('');
+            if (text.endsWith('8')) return published.resolve(text);
+          }
+        },
+      },
+      nodeId: 'n1',
+      find: () => ({ containerId: 'c1', serviceId: 's1' }),
+      clock: { now: () => Date.parse('2026-01-01T00:00:10Z') },
+      log: silentLog,
+    });
+    const options = { stdout: true, follow: true };
+    const subscription = { id: 'sub', options, resume: { tail }, followedMs };
+    publisher.handle(LogSubscriptionChange.fromPartial({ subscription, taskIds: ['t1'] }));
+    return await published.promise;
+  };
+  t.is(await follow(0, 4_000), '678');
+  t.is(await follow(1, 4_000), '678');
+  t.is(await follow(4, 4_000), '2678');
+  t.is(await follow(1, 0), '8');
 });

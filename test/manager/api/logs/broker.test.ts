@@ -323,6 +323,8 @@ test('follow mode includes tasks that start later and resumes broken streams', a
   await publishing;
   await settle();
   await the.clock.advance(500);
+  const followedMs = the.sessions.sent.at(-1)?.change.subscription?.followedMs ?? 0;
+  t.true(followedMs > 10 * NODE_TIMEOUT_MS, 'the agent also sends the lines from the interruption');
   const seen = the.sessions.sent.at(-1)?.change.subscription?.resume?.seen;
   t.deepEqual(
     seen?.map(({ taskId }) => taskId),
