@@ -39,7 +39,7 @@ export async function execInContainer(
       },
       AbortSignal.any([signal, late.signal]),
     );
-    late.signal.addEventListener('abort', () => void process.kill(9).catch(() => undefined), {
+    late.signal.addEventListener('abort', () => void process.kill(9, 'session').catch(() => undefined), {
       once: true,
     });
     let output = '';

@@ -356,7 +356,8 @@ export interface ExecProcess {
   resize(width: number, height: number): Promise<void>;
   /** Resolves with the exit code after all output has been read. */
   wait(): Promise<number>;
-  kill(signal: number): Promise<void>;
+  /** With the scope `session`, the signal also goes to the descendants that have not started a session of their own. */
+  kill(signal: number, scope?: 'session'): Promise<void>;
 }
 
 /** How a container's run ended. `error` is set when the runtime failed, as opposed to the container's process. */

@@ -64,6 +64,14 @@ export function signalMember(pid: number, id: string, signal: number): boolean {
   }
 }
 
+/** Signals the processes of the container `id` that are in the session of the process `leader`. */
+export function signalSession(leader: number, id: string, signal: number): void {
+  if (leader === 0) return;
+  for (const pid of processIds()) {
+    if (Number(statFields(pid)[3]) === leader) signalMember(pid, id, signal);
+  }
+}
+
 export function killProcess(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { isShoalError } from '../../../../../shared/errors.ts';
 import { SIGKILL } from '../../../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
+import { signalSession } from '../../../../host/process/io/processes.ts';
 import type { ShimEndpoint } from '../../containerd/shim-endpoint.ts';
 import { type OciProcess, ociJson } from '../../spec/oci.ts';
 import { plainExecError } from '../../start-errors.ts';
@@ -43,7 +44,7 @@ export async function startExec(
   signal.throwIfAborted();
   const tty = process.terminal === true;
   const name = { containerId: container.id, execId: randomBytes(16).toString('hex') };
-  const exec = new Exec(execCalls(client, container.shim, name), fifos, tty);
+  const exec = new Exec(execCalls(client, container.shim, name), container.id, fifos, tty);
   try {
     await exec.open({ ...streams, stderr: streams.stderr && !tty });
     await exec.start(process);
@@ -64,6 +65,7 @@ export async function startExec(
 class Exec implements ExecProcess {
   pid = 0;
   readonly #calls: ExecCalls;
+  readonly #containerId: string;
   readonly #fifos: Fifos;
   readonly #tty: boolean;
   readonly #paths: { stdin?: string; stdout?: string; stderr?: string } = {};
@@ -86,7 +88,8 @@ class Exec implements ExecProcess {
   #hasOutput = false;
   #program = '';
 
-  constructor(calls: ExecCalls, fifos: Fifos, tty: boolean) {
+  constructor(calls: ExecCalls, containerId: string, fifos: Fifos, tty: boolean) {
+    this.#containerId = containerId;
     this.#calls = calls;
     this.#fifos = fifos;
     this.#tty = tty;
@@ -179,7 +182,9 @@ class Exec implements ExecProcess {
     return this.#exit ?? Promise.resolve(0);
   }
 
-  kill(signal: number): Promise<void> {
+  kill(signal: number, scope?: 'session'): Promise<void> {
+    // The OCI runtime starts each exec in a new session. The PID can be reused once the exec has finished.
+    if (scope === 'session' && !this.#finished) signalSession(this.pid, this.#containerId, signal);
     return ignoreExited(this.#calls.kill(signal));
   }
 

@@ -1,7 +1,9 @@
 // Tests exec processes in a running container, on a private containerd.
 import { getEventListeners } from 'node:events';
 import anyTest, { type TestFn } from 'ava';
+import { execInContainer } from '../../../../../agent/containers/common/exec-in-container.ts';
 import { isShoalError } from '../../../../../shared/errors.ts';
+import { systemClock } from '../../../../../shared/io/system.ts';
 import { EXEC } from '../../../../support/container-config.ts';
 import { soon, TestHost } from '../../../../support/container-host.ts';
 
@@ -136,6 +138,13 @@ test.serial('an exec can be killed and can run without streams', async (t) => {
   await process.kill(9);
   t.is(await process.wait(), 137);
   await process.kill(9);
+});
+
+test.serial('a command that times out leaves no child process running', async (t) => {
+  const run = (script: string, timeoutMs: number) =>
+    execInContainer({ runtime: host.runtime, clock: systemClock }, id, ['/bin/sh', '-c', script], { timeoutMs, outputBytes: 4096 }, soon());
+  t.like(await run('sleep 701 & sh -c "sleep 702; true" | cat', 2_000), { kind: 'late' });
+  t.like(await run('ps | grep -c "sleep 7[0]"', 60_000), { output: '0\n' });
 });
 
 test.serial('unread output does not block an exec', async (t) => {
