@@ -12,6 +12,9 @@ static size_t depth;
 /* Set only by `list_written`. `entries_left` becomes negative when the search stops early. */
 static const char *skipped_directories;
 static long entries_left;
+/* The root directories of the image's layers. */
+static const int *image_roots;
+static int image_layers;
 
 /* Reports whether the runtime creates the current path in every container. Such paths are not user changes. */
 static bool is_own(void) {
@@ -144,6 +147,85 @@ static void list_content(const struct stat *s, const struct stat *before) {
   put(path, strlen(path) + 1);
 }
 
+static void close_all(int *folders, int count) {
+  for (int i = 0; i < count; i++) close(folders[i]);
+  free(folders);
+}
+
+/* With the option redirect_dir, a renamed directory of the image stays in its layers, and the upper directory records the
+ * old name. The name is relative to the parent directory or, with a leading slash, to the root. */
+static bool read_redirect(int folder, char *target) {
+  ssize_t size = is_opaque(folder) ? -1 : fgetxattr(folder, "trusted.overlay.redirect", target, PATH_LIMIT - 1);
+  if (size > 0) target[size] = 0;
+  return size > 0;
+}
+
+/* Like `open_lower`, but `view` starts with the upper directory, whose redirect is followed. */
+static int open_view(const int *view, int layers, const char *name, int **result) {
+  static char target[PATH_LIMIT];
+  int count = open_lower(view, layers, name, result);
+  if (count == 0 || !read_redirect((*result)[0], target)) return count;
+  const int *from = *target == '/' ? image_roots : view + 1;
+  int *below = NULL, found = *target == '/' ? image_layers : layers - 1;
+  for (const char *part = strtok(target, "/"); part != NULL; part = strtok(NULL, "/")) {
+    int *next, more = open_lower(from, strcmp(part, "..") == 0 ? 0 : found, part, &next);
+    if (below != NULL) close_all(below, found);
+    from = below = next;
+    found = more;
+  }
+  if (below == NULL) return count;
+  int *all = malloc(sizeof *all * (size_t)(found + 1));
+  if (all == NULL) fail(FAILED, "out of memory");
+  all[0] = (*result)[0];
+  memcpy(all + 1, below, sizeof *all * (size_t)found);
+  for (int i = 1; i < count; i++) close((*result)[i]);
+  free(*result);
+  free(below);
+  *result = all;
+  return found + 1;
+}
+
+/* Compares the directory `name` in `view`, which is or lies below a renamed directory, with the image's directory of the
+ * same name in `lower`. Unlike `walk`, it has to read all layers of the view. */
+static void walk_renamed(const int *view, int views, const int *lower, int layers, const char *name, bool is_listed) {
+  if (depth == MOST_DEPTH) fail(FAILED, "%s: directories are nested too deeply", path);
+  size_t length = strlen(path);
+  int *now, now_count = open_view(view, views, name, &now), *then, then_count = open_lower(lower, layers, name, &then);
+  levels[depth++] = (struct level){length, is_listed};
+  for (int i = 0; i < now_count + then_count; i++) {
+    struct dirent **names;
+    int count = list_folder(i < now_count ? now[i] : then[i - now_count], &names);
+    for (int at = 0; at < count; at++) {
+      struct stat s, before;
+      const char *each = names[at]->d_name;
+      int is = find_lower(now, now_count, each, &s), was = find_lower(then, then_count, each, &before);
+      if (i < now_count ? is != i : is >= 0 || was != i - now_count) continue;
+      set_name(length, each);
+      bool differs = is < 0 || was < 0 || !is_same(&s, &before) || (!S_ISDIR(s.st_mode) && s.st_ino != before.st_ino);
+      if (differs) list(is < 0 ? 'D' : was < 0 ? 'A' : 'C');
+      if (is >= 0 && S_ISDIR(s.st_mode)) walk_renamed(now, now_count, then, then_count, each, differs);
+    }
+    free_list(names, count);
+  }
+  path[length] = 0;
+  depth--;
+  close_all(now, now_count);
+  close_all(then, then_count);
+}
+
+/* Lists the content of the directory `name` and returns true if the container has renamed it. `folder` is its descriptor. */
+static bool list_renamed(int upper, int folder, const int *lower, int layers, const char *name, bool is_listed) {
+  static char target[PATH_LIMIT];
+  if (skipped_directories != NULL || !read_redirect(folder, target)) return false;
+  int *view = malloc(sizeof *view * (size_t)(layers + 1));
+  if (view == NULL) fail(FAILED, "out of memory");
+  view[0] = upper;
+  memcpy(view + 1, lower, sizeof *view * (size_t)layers);
+  walk_renamed(view, layers + 1, lower, layers, name, is_listed);
+  free(view);
+  return true;
+}
+
 static void walk(int upper, const int *lower, int layers);
 
 static void look(int upper, const int *lower, int layers, const char *name) {
@@ -167,13 +249,16 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   if (!S_ISDIR(s.st_mode)) return;
   int folder = openat(upper, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (folder < 0) return;
+  if (list_renamed(upper, folder, lower, layers, name, is_listed)) {
+    close(folder);
+    return;
+  }
   if (depth == MOST_DEPTH) fail(FAILED, "%s: directories are nested too deeply", path);
   int *below, count = found < 0 ? open_lower(lower, 0, name, &below) : open_lower(lower + found, layers - found, name, &below);
   levels[depth++] = (struct level){strlen(path), is_listed};
   walk(folder, below, count);
   depth--;
-  for (int i = 0; i < count; i++) close(below[i]);
-  free(below);
+  close_all(below, count);
   close(folder);
 }
 
@@ -203,6 +288,8 @@ int *open_layers(int count, char **layers) {
 
 void list_changes(int count, char **layers) {
   int *folders = open_layers(count, layers);
+  image_roots = folders + 1;
+  image_layers = count - 1;
   walk(folders[0], folders + 1, count - 1);
 }
 

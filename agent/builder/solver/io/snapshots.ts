@@ -256,7 +256,16 @@ export function toolMount({ type, source, options }: Mount, target: string): rea
     const relativePaths = list.split(':').map((path) => relative(base, path));
     return `${name}=${relativePaths.join(':')}`;
   });
-  return [base, type, source, short.join(','), target];
+  const all = paths('upperdir') === '' ? short : withoutRedirects(short);
+  return [base, type, source, all.join(','), target];
+}
+
+/**
+ * A step's upper directory becomes its layer, so that directory must have the content of renamed directories and of files
+ * whose metadata has changed. The kernel disables `metacopy` together with `redirect_dir`.
+ */
+function withoutRedirects(options: readonly string[]): string[] {
+  return [...options.filter((one) => !/^(redirect_dir|metacopy)=/.test(one)), 'redirect_dir=off'];
 }
 
 /** Returns a mount for reading a snapshot's directories, or an empty tmpfs if there are none. */
