@@ -41,6 +41,7 @@ find_missing() {
   esac
   [ "$mode" != --unprivileged ] || return 0
   need curl runs curl --version
+  need perl-base runs perl -MIO::Socket::UNIX -e 1
   need runc runs runc --version
   need crun runs crun --version
   need iproute2 system_runs ip -V
