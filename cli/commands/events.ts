@@ -19,7 +19,7 @@ export const events = command({
     since: {
       value: 'TIME',
       about:
-        'First print the recent events that have occurred since a timestamp or a relative time, for example 10m or 2d',
+        'First print the recent events that have occurred since a timestamp or a relative time, for example 10m or 2d. As in Docker, a manager keeps only the last 256 events of the cluster',
     },
     until: { value: 'TIME', about: 'Stop at a timestamp or a relative time. 0s means now' },
   },
