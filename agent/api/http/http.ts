@@ -44,6 +44,8 @@ export interface Duplex {
   input(): AsyncIterable<Uint8Array>;
   /** Resolves when the connection can accept more data. Discards the data if the client has disconnected. */
   write(data: Uint8Array): Promise<void>;
+  /** Half-closes the connection, so that the input continues. Undefined if the transport cannot do that. */
+  endOutput?(): void;
 }
 
 export type Reply =

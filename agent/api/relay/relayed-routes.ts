@@ -22,6 +22,8 @@ export type RelayedCall = Readonly<{
   body: string | (() => AsyncIterable<Uint8Array>) | undefined;
   /** Whether to upgrade the connection to a bidirectional stream. */
   isStream: boolean;
+  /** Whether the client's input continues after the stream's output has ended. */
+  allowsHalfClose?: boolean;
   signal: AbortSignal;
 }>;
 
@@ -167,7 +169,9 @@ export function toRelayedCall(
   body: RelayedCall['body'],
 ): RelayedCall {
   const target = `/v1.${Math.min(api, RELAYED_API)}${path}${query.size === 0 ? '' : `?${query}`}`;
-  return { caller, method, target, body, isStream: STREAM_CALLS.has(pattern), signal };
+  const isStream = STREAM_CALLS.has(pattern);
+  const allowsHalfClose = pattern === 'GET /containers/{id}/ports/{port}';
+  return { caller, method, target, body, isStream, ...(allowsHalfClose && { allowsHalfClose }), signal };
 }
 
 const encodeBody = (body: unknown) => (body === undefined ? undefined : JSON.stringify(body));

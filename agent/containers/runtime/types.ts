@@ -376,6 +376,8 @@ export type PortLink = Readonly<{
   write(data: Uint8Array): Promise<void>;
   /** Closes the sending side. The server can continue to send output. */
   end(): void;
+  /** Resolves when both directions have ended and the input has been delivered, or the server has disconnected. */
+  wait(): Promise<void>;
   /** Closes both directions. */
   close(): void;
 }>;

@@ -32,6 +32,7 @@ export async function forwardPort(
   };
   const serve = async (client: Socket) => {
     const { socket } = await link(target).catch(reconnect);
+    socket.allowHalfOpen = true;
     // Either side can disconnect at any time, which must not affect other connections.
     await Promise.allSettled([pipeline(client, socket), pipeline(socket, client)]);
   };

@@ -422,9 +422,13 @@ export class EngineServer {
   async #serveUpgrade(request: IncomingMessage, socket: NodeDuplex, head: Buffer): Promise<void> {
     this.#upgraded.add(socket);
     const gone = new AbortController();
+    let isHalfClosed = false;
     socket.once('close', () => {
       this.#upgraded.delete(socket);
-      gone.abort(CLIENT_GONE);
+      // After a half-close, the end of the input closes the socket, but the handler still has to deliver the queued input.
+      if (isHalfClosed && socket.readableEnded)
+        setTimeout(() => gone.abort(CLIENT_GONE), UNREAD_BODY_MS).unref();
+      else gone.abort(CLIENT_GONE);
     });
     socket.on('error', (error) =>
       this.#options.log.debug('hijacked connection failed', { error: error.message }),
@@ -455,6 +459,10 @@ export class EngineServer {
       input: () => after(body, input),
       write: async (data) => {
         if (!socket.destroyed && !socket.write(data)) await drained(socket);
+      },
+      endOutput: () => {
+        isHalfClosed = true;
+        socket.end();
       },
     };
     const webSocket = framed === undefined ? undefined : webSocketDuplex(duplex);

@@ -35,6 +35,10 @@ async function connectToPort(deps: Deps, { params, signal }: Call): Promise<Repl
       aborted(signal).then(() => server.close());
       try {
         for await (const data of server.output()) await client.write(data);
+        // The server may have closed only its sending side.
+        if (client.endOutput === undefined) return;
+        client.endOutput();
+        await server.wait();
       } catch (error) {
         if (!signal.aborted) throw error;
       } finally {

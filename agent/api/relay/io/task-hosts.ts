@@ -65,7 +65,7 @@ async function answerOf(socket: TLSSocket, call: RelayedCall): Promise<Reply> {
   });
   if (response.upgraded === undefined) return replyOf(method, response.body);
   const contentType = response.headers['content-type'] ?? RAW_STREAM;
-  return { kind: 'hijack', contentType, run: (duplex) => join(socket, duplex, call.signal) };
+  return { kind: 'hijack', contentType, run: (duplex) => join(socket, duplex, call) };
 }
 
 function replyOf(method: string, response: IncomingMessage): Reply {
@@ -88,13 +88,19 @@ function replyOf(method: string, response: IncomingMessage): Reply {
  * Copies data in both directions until the remote host closes the stream. Forwards the client's end of input or
  * disconnection.
  */
-async function join(socket: TLSSocket, client: Duplex, gone: AbortSignal): Promise<void> {
+async function join(socket: TLSSocket, client: Duplex, call: RelayedCall): Promise<void> {
+  const isHalfOpen = call.allowsHalfClose === true && client.endOutput !== undefined;
+  if (isHalfOpen) socket.allowHalfOpen = true;
   const typed = pipeline(Readable.from(client.input()), socket, { end: true });
   typed.catch(() => socket.destroy());
   try {
-    for await (const data of socket) await client.write(data);
+    for await (const data of socket.iterator({ destroyOnReturn: false })) await client.write(data);
+    if (!isHalfOpen) return;
+    client.endOutput?.();
+    // This fails if the remote host has closed both directions.
+    await typed.catch(() => undefined);
   } catch (error) {
-    if (!gone.aborted) throw error; // A client can disconnect at any time.
+    if (!call.signal.aborted) throw error; // A client can disconnect at any time.
   } finally {
     socket.destroy();
   }

@@ -23,6 +23,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
     errorOutput.text = `no response within ${CONNECT_TIMEOUT_MS / 1_000} seconds`;
     child.kill('SIGKILL');
   }, CONNECT_TIMEOUT_MS);
+  const exited = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   const connected = Promise.withResolvers<void>();
   child.once('error', (cause) =>
     connected.reject(
@@ -48,6 +49,7 @@ export async function linkToPort(program: string, pid: number, port: number): Pr
       if (!stdin.destroyed && !stdin.write(data)) await waitForDrain(stdin);
     },
     end: () => void stdin.end(),
+    wait: () => exited,
     close: () => {
       stdin.destroy();
       stdout.destroy();

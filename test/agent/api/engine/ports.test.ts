@@ -20,6 +20,7 @@ async function joined(signal: AbortSignal) {
     },
     write: async () => undefined,
     end: () => undefined,
+    wait: () => closed.promise,
     close: closed.resolve,
   });
   const { reply } = await engineDispatch(portRoutes({ runtime, linkToPort }))({

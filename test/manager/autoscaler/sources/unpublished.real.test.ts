@@ -59,12 +59,14 @@ async function startNode(t: ExecutionContext, ports: readonly number[], isOld: b
   const linkToPort = async (pid: number, port: number) => {
     if (!ports[pid]) throw new ShoalError('failed-precondition', `cannot connect to port ${port}`);
     const socket = connect(ports[pid], '127.0.0.1').once('close', () => links.open--);
+    const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
     links.open++;
     links.total++;
     return {
       output: () => socket,
       write: async (data: Uint8Array) => void socket.write(data),
       end: () => void socket.end(),
+      wait: () => closed,
       close: () => void socket.destroy(),
     };
   };
