@@ -256,9 +256,7 @@ function planContainer(
     ...member.notes,
     ...(isStopping ? ['will be stopped in Docker first'] : []),
     ...(runs && !isStopping ? ['also keeps running in Docker'] : []),
-    ...(isDormant
-      ? ['its restart policy in Docker will be disabled']
-      : []),
+    ...(isDormant ? ['its restart policy in Docker will be disabled'] : []),
     ...(starts ? [] : ['will not be started, because it is not running in Docker']),
   ];
   const { body } = member.converted;

@@ -171,7 +171,15 @@ export function toRelayedCall(
   const target = `/v1.${Math.min(api, RELAYED_API)}${path}${query.size === 0 ? '' : `?${query}`}`;
   const isStream = STREAM_CALLS.has(pattern);
   const allowsHalfClose = pattern === 'GET /containers/{id}/ports/{port}';
-  return { caller, method, target, body, isStream, ...(allowsHalfClose && { allowsHalfClose }), signal };
+  return {
+    caller,
+    method,
+    target,
+    body,
+    isStream,
+    ...(allowsHalfClose && { allowsHalfClose }),
+    signal,
+  };
 }
 
 const encodeBody = (body: unknown) => (body === undefined ? undefined : JSON.stringify(body));

@@ -39,9 +39,13 @@ export async function execInContainer(
       },
       AbortSignal.any([signal, late.signal]),
     );
-    late.signal.addEventListener('abort', () => void process.kill(9, 'session').catch(() => undefined), {
-      once: true,
-    });
+    late.signal.addEventListener(
+      'abort',
+      () => void process.kill(9, 'session').catch(() => undefined),
+      {
+        once: true,
+      },
+    );
     let output = '';
     for await (const { data } of process.output()) {
       if (output.length < outputBytes) output += new TextDecoder().decode(data);

@@ -1,4 +1,8 @@
-import type { LogMessage, LogPosition, LogSubscription } from '../../../shared/gen/shoal/v1/logs.ts';
+import type {
+  LogMessage,
+  LogPosition,
+  LogSubscription,
+} from '../../../shared/gen/shoal/v1/logs.ts';
 
 /** Returns a subscription that is sent `delayMs` later than it was created. */
 export function delayedBy(subscription: LogSubscription, delayMs: number): LogSubscription {

@@ -70,7 +70,8 @@ export class LocalSubscription {
 
   /** Requests logs from every node that has matching tasks and a session on this manager. */
   start(): void {
-    for (const [nodeId, taskIds] of this.#tasks()) this.#requestLogs(nodeId, taskIds, this.#subscription);
+    for (const [nodeId, taskIds] of this.#tasks())
+      this.#requestLogs(nodeId, taskIds, this.#subscription);
     this.#endWhenDone();
   }
 

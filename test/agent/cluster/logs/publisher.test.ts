@@ -82,13 +82,17 @@ test('ending a subscription releases logs that have unread lines', async (t) => 
 });
 
 test('the tail limit does not apply to lines that were written after the reader started to follow', async (t) => {
-  const lines = [1, 2, 6, 7, 8].map((second) => `2026-01-01T00:00:0${second}.000000000Z stdout F ${second}\n`);
+  const lines = [1, 2, 6, 7, 8].map(
+    (second) => `2026-01-01T00:00:0${second}.000000000Z stdout F ${second}\n`,
+  );
   const follow = async (tail: number, followedMs: number) => {
     const published = Promise.withResolvers<string>();
     const publisher = new LogPublisher({
       runtime: {
         async *logBlocks(_id, query) {
-          yield Buffer.from(lines.slice(query.tail < 0 ? 0 : Math.max(0, lines.length - query.tail)).join(''));
+          yield Buffer.from(
+            lines.slice(query.tail < 0 ? 0 : Math.max(0, lines.length - query.tail)).join(''),
+          );
         },
       },
       session: {

@@ -12,7 +12,11 @@ import { sanitized } from '../../../support/c-programs.ts';
 const tool = new FileTool(await sanitized('shoal-files'));
 
 /** Runs a script in an overlay of two layers, and returns the directories of all layers. */
-function change(t: ExecutionContext, script: string, adapt = (options: string[]) => options.join()) {
+function change(
+  t: ExecutionContext,
+  script: string,
+  adapt = (options: string[]) => options.join(),
+) {
   const root = mkdtempSync(join(tmpdir(), 'shoal-renamed-'));
   t.teardown(() => rmSync(root, { recursive: true }));
   for (const file of ['base/a/one', 'base/b/one', 'base/b/own', 'top/a/sub/two']) {
@@ -32,10 +36,16 @@ function change(t: ExecutionContext, script: string, adapt = (options: string[])
 
 for (const [script, expected] of [
   ['mv a c', 'added /c, added /c/one, added /c/sub, added /c/sub/two, deleted /a'],
-  ['mv a c; rm c/one; touch c/new', 'added /c, added /c/new, added /c/sub, added /c/sub/two, deleted /a'],
+  [
+    'mv a c; rm c/one; touch c/new',
+    'added /c, added /c/new, added /c/sub, added /c/sub/two, deleted /a',
+  ],
   ['mkdir c; mv a/sub c/d', 'added /c, added /c/d, added /c/d/two, changed /a, deleted /a/sub'],
   ['mv a c; mv c/sub c/d', 'added /c, added /c/d, added /c/d/two, added /c/one, deleted /a'],
-  ['rm -r b; mv a b', 'added /b/sub, added /b/sub/two, changed /b, changed /b/one, deleted /a, deleted /b/own'],
+  [
+    'rm -r b; mv a b',
+    'added /b/sub, added /b/sub/two, changed /b, changed /b/one, deleted /a, deleted /b/own',
+  ],
   ['mv a c; mv c a', ''],
 ] as const) {
   test(`diff lists the content of renamed directories after "${script}"`, async (t) => {

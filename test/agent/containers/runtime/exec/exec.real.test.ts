@@ -142,7 +142,13 @@ test.serial('an exec can be killed and can run without streams', async (t) => {
 
 test.serial('a command that times out leaves no child process running', async (t) => {
   const run = (script: string, timeoutMs: number) =>
-    execInContainer({ runtime: host.runtime, clock: systemClock }, id, ['/bin/sh', '-c', script], { timeoutMs, outputBytes: 4096 }, soon());
+    execInContainer(
+      { runtime: host.runtime, clock: systemClock },
+      id,
+      ['/bin/sh', '-c', script],
+      { timeoutMs, outputBytes: 4096 },
+      soon(),
+    );
   t.like(await run('sleep 701 & sh -c "sleep 702; true" | cat', 2_000), { kind: 'late' });
   t.like(await run('ps | grep -c "sleep 7[0]"', 60_000), { output: '0\n' });
 });
