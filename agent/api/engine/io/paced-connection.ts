@@ -2,6 +2,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 
+/** Time for a handler to deliver the input that is still queued when a half-closed connection closes. */
+export const UNDELIVERED_INPUT_MS = 300_000;
 /**
  * Marks the end of a request's headers. If this sequence also occurs in a body, the body is merely split into extra
  * chunks.
@@ -45,7 +47,13 @@ export class PacedConnection extends Duplex {
     socket.once('end', this.#onEnd);
     socket.on('timeout', () => this.emit('timeout'));
     socket.on('error', (error) => this.destroy(error)); // Not once(), because a TLS socket can emit several errors.
-    socket.once('close', () => this.destroy());
+    socket.once('close', () => {
+      if (this.destroyed || !(this.#isRaw && this.#hasEnded && this.writableEnded))
+        return void this.destroy();
+      // Both directions have ended regularly. This stream closes when its remaining input has been read.
+      const late = setTimeout(() => this.destroy(), UNDELIVERED_INPUT_MS).unref();
+      this.once('close', () => clearTimeout(late));
+    });
   }
 
   /** Whether a response has been sent and no request has arrived since. */

@@ -24,7 +24,7 @@ import {
   withStallTimeout,
 } from '../streams/stall-timeout.ts';
 import { API_VERSION, ENGINE_VERSION } from '../version.ts';
-import { PacedConnection } from './paced-connection.ts';
+import { PacedConnection, UNDELIVERED_INPUT_MS } from './paced-connection.ts';
 import { grantSocket } from './socket-access.ts';
 import { readExactly, SocketInput } from './socket-input.ts';
 import { clientOf, openTcpListeners } from './tcp-listeners.ts';
@@ -422,12 +422,14 @@ export class EngineServer {
   async #serveUpgrade(request: IncomingMessage, socket: NodeDuplex, head: Buffer): Promise<void> {
     this.#upgraded.add(socket);
     const gone = new AbortController();
+    /** Whether the handler has ended its output and is still reading. */
     let isHalfClosed = false;
+    let undelivered: NodeJS.Timeout | undefined;
     socket.once('close', () => {
       this.#upgraded.delete(socket);
       // After a half-close, the end of the input closes the socket, but the handler still has to deliver the queued input.
       if (isHalfClosed && socket.readableEnded)
-        setTimeout(() => gone.abort(CLIENT_GONE), UNREAD_BODY_MS).unref();
+        undelivered = setTimeout(() => gone.abort(CLIENT_GONE), UNDELIVERED_INPUT_MS).unref();
       else gone.abort(CLIENT_GONE);
     });
     socket.on('error', (error) =>
@@ -470,6 +472,9 @@ export class EngineServer {
       await reply.run(webSocket ?? duplex);
       await webSocket?.end();
     } finally {
+      isHalfClosed = false;
+      clearTimeout(undelivered);
+      if (socket.destroyed) gone.abort(CLIENT_GONE);
       // Let the client close first. Closing with unread input resets the connection and discards output that the client
       // has not read.
       input.drop();
