@@ -64,11 +64,15 @@ export function signalMember(pid: number, id: string, signal: number): boolean {
   }
 }
 
-/** Signals the processes of the container `id` that are in the session of the process `leader`. */
-export function signalSession(leader: number, id: string, signal: number): void {
-  if (leader === 0) return;
+/**
+ * Signals the processes of the container `id` that are in the session of the exec process `execPid`. Does nothing if that
+ * process shares the session of its parent, the shim, because the container's other processes could then share it too.
+ */
+export function signalSession(execPid: number, id: string, signal: number): void {
+  const [, parent, , session] = statFields(execPid);
+  if (!Number(session) || session === statFields(Number(parent))[3]) return;
   for (const pid of processIds()) {
-    if (Number(statFields(pid)[3]) === leader) signalMember(pid, id, signal);
+    if (statFields(pid)[3] === session) signalMember(pid, id, signal);
   }
 }
 
