@@ -13,6 +13,10 @@ export type WrittenData = Readonly<{
   description: string;
 }>;
 
+/** Matches the paths of disks and partitions. */
+const BLOCK_DEVICE =
+  /^\/dev\/((s|v|xv)d[a-z]|(nvme|mmcblk|md|dm-|loop|drbd|rbd|nbd)\d|(mapper|disk|zvol)\/)/;
+
 type WritableMount = Readonly<{
   type: string;
   source: string;
@@ -35,14 +39,18 @@ export function dataOfService(
 }
 
 export function dataOfContainer(
-  { Mounts }: ContainerInspectJson,
+  { Mounts, HostConfig }: ContainerInspectJson,
   volumes: readonly VolumeJson[],
 ): WrittenData[] {
-  return (Mounts ?? [])
+  const mounted = (Mounts ?? [])
     .filter(({ RW = true }) => RW)
     .flatMap(({ Type, Name, Source }) =>
       dataOf({ type: Type, source: Name || Source || '' }, volumes),
     );
+  const devices = (HostConfig.Devices ?? [])
+    .filter(({ CgroupPermissions = 'w' }) => CgroupPermissions.includes('w'))
+    .flatMap(({ PathOnHost }) => hostPath(PathOnHost));
+  return [...mounted, ...devices];
 }
 
 /** Returns the entries of `others` that are, contain or lie below an entry of `own`. */
@@ -95,5 +103,7 @@ function dataOf({ type, source, declared }: WritableMount, volumes: readonly Vol
 
 function hostPath(source: string): WrittenData[] {
   const path = cleanTarget(source);
+  if (BLOCK_DEVICE.test(path))
+    return [{ location: `device${path}`, description: `device ${path}` }];
   return isDataPath(path) ? [{ location: `path${path}`, description: `host path ${path}` }] : [];
 }

@@ -35,6 +35,7 @@ export type ContainerInspectJson = Readonly<{
     AutoRemove?: boolean;
     Binds?: readonly string[] | null;
     Mounts?: readonly MountJson[] | null;
+    Devices?: readonly Readonly<{ PathOnHost: string; CgroupPermissions?: string }>[] | null;
     NetworkMode?: string;
     PidMode?: string;
     IpcMode?: string;

@@ -593,6 +593,16 @@ for (const [title, Driver, options] of [
   });
 }
 
+test('a container with a disk does not run in both Docker and Shoal', (t) => {
+  const verdict = (PathOnHost: string) =>
+    planned({
+      images: [WEB],
+      containers: [container('app', {}, { Devices: [{ PathOnHost }] })],
+    }).join();
+  t.regex(verdict('/dev/nvme0n1p2'), /app wait: container app can write to device/);
+  t.regex(verdict('/dev/dri/card0'), /app make/);
+});
+
 test('workloads that write to nested paths or exports migrate together', (t) => {
   const bind = (Source: string) => ({ Mounts: [{ Type: 'bind', Source, Destination: '/d' }] });
   const old = {
