@@ -1,5 +1,6 @@
 // A rollback has nothing to load, build or upload. It shares the other steps with a deployment.
 
+import { compareSpecs } from '../../shared/project/edit/io/compare-specs.ts';
 import { refusedFindings } from '../../shared/project/plan/json-facts.ts';
 import { findingsJson } from '../../shared/project/plan/text.ts';
 import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
@@ -86,7 +87,8 @@ export async function rollbackDifference(
 ): Promise<Readonly<{ json: object; text: Styled; notes: readonly string[] }>> {
   const features = await requireReleases(engine, '--release');
   const body = { To: to, ...(features.has('release-plans') && { AllowDestructive: false }) };
-  const { release, steps, difference, change, binds } = await previewRollback(engine, stack, body);
+  const { release, steps, change, binds } = await previewRollback(engine, stack, body);
+  const difference = await compareSpecs(engine, stack, change, [release.RollbackTo]);
   const findings = [...(await readPlan(engine, change)).findings, ...binds.findings];
   const notes = release.Warnings;
   const lines = [

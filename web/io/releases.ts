@@ -3,9 +3,9 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { compareSpecs } from '../../shared/project/edit/io/compare-specs.ts';
 import type { Finding } from '../../shared/project/plan/findings.ts';
 import {
-  compareSpecs,
   liveSpecs,
   networkNames,
   previewRollback,
@@ -17,10 +17,9 @@ import {
   withOverrides,
 } from '../../shared/project/preview/overrides.ts';
 import { readPlan, readServicePlan } from '../../shared/project/preview/read-plan.ts';
-import { releaseVariables } from '../../shared/project/preview/release-variables.ts';
 import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
-import { type DifferenceLine, specDifference } from '../../shared/project/steps/io/difference.ts';
+import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
 import { stackPath } from '../../shared/project/steps/release.ts';
 import { change, cluster } from './api.ts';
 
@@ -37,7 +36,7 @@ export async function releaseDifference(
     before === undefined ? [] : specsOf(stack, before),
     specsOf(stack, after),
   ]);
-  return compareSpecs(cluster, stack, from, to, [before, after]);
+  return compareSpecs(cluster, stack, { before: from, after: to }, [before, after]);
 }
 
 /** Returns the changes that were made to the `modified` services after a release. */
@@ -49,7 +48,7 @@ export async function modifications(
   const both = await Promise.all([specsOf(stack, number), liveSpecs(cluster, stack)]);
   // The other services can differ too, for example in an autoscaled replica count.
   const [from = [], to = []] = both.map((all) => all.filter(({ Name }) => modified.includes(Name)));
-  return compareSpecs(cluster, stack, from, to, [number]);
+  return compareSpecs(cluster, stack, { before: from, after: to }, [number]);
 }
 
 /** The preview of a rollback, and a function that starts exactly that rollback. */
@@ -99,6 +98,7 @@ export async function previewStackRollback(
   return {
     ...preview,
     ...plan,
+    difference: await compareSpecs(cluster, stack, preview.change, [preview.release.RollbackTo]),
     findings: [...plan.findings, ...preview.binds.findings],
     canCopy: features.has('data-carries'),
     start,
@@ -125,13 +125,7 @@ export async function previewServiceRollback(
   const [before, after, networks] = [plain(Spec), plain(PreviousSpec), await networkNames(cluster)];
   return {
     findings: await readServicePlan(cluster, { before, after, networks }),
-    difference: specDifference(
-      before,
-      after,
-      stack,
-      networks,
-      stack === '' ? [] : await releaseVariables(cluster, stack),
-    ),
+    difference: await compareSpecs(cluster, stack, { before, after }),
     start: () => change<ServiceJson>(`services/${id}`, ifUnchanged, '&rollback=previous'),
   };
 }

@@ -12,15 +12,12 @@ import {
 } from '../../resolve/bind-conflicts.ts';
 import { rollbackUpdates } from '../../resolve/bind-copies.ts';
 import { type ClusterApi, ofStack } from '../../steps/apply.ts';
-import { type DifferenceLine, specDifference } from '../../steps/io/difference.ts';
 import { stackPath } from '../../steps/release.ts';
-import { releaseVariables } from '../release-variables.ts';
 
 export type RollbackPreview = Readonly<{
   /** The release that the rollback would record. */
   release: ReleaseJson;
   steps: readonly Readonly<{ kind: 'create' | 'update' | 'remove'; name: string }>[];
-  difference: readonly DifferenceLine[];
   /** The input of the plan. */
   change: SpecChange;
   /** Why the nodes or the data would prevent the rollback. Older managers report that only in the release's warnings. */
@@ -57,11 +54,7 @@ export async function previewRollback(
     Facts,
   } = await api.post<CreatedReleaseJson>(path, { ...body, DryRun: true });
   if (Release === undefined) throw new Error(`release ${body.To} of stack ${stack} not found`);
-  const [live, networks, uses] = await Promise.all([
-    liveSpecs(api, stack),
-    networkNames(api),
-    releaseVariables(api, stack, [Number(Release.RollbackTo)]),
-  ]);
+  const [live, networks] = await Promise.all([liveSpecs(api, stack), networkNames(api)]);
   const after = Release.Services.flatMap(
     ({ Name, Action, Spec }) =>
       (Action === 'keep' ? live.find((spec) => spec.Name === Name) : Spec) ?? [],
@@ -74,7 +67,6 @@ export async function previewRollback(
     steps: Release.Services.flatMap(({ Action, Name }) =>
       Action === 'keep' ? [] : [{ kind: Action, name: Name }],
     ),
-    difference: specDifference(live, after, stack, networks, uses),
     change: { before: live, after, networks, reported: Facts, keepsData: body.KeepData },
     refusals: [...Refusals, ...binds.refusals],
   };
@@ -82,21 +74,6 @@ export async function previewRollback(
 
 export async function liveSpecs(api: ClusterApi, stack: string): Promise<ServiceSpecJson[]> {
   return (await api.get<ServiceJson[]>(`/services?${ofStack(stack)}`)).map(({ Spec }) => Spec);
-}
-
-/** Like `specDifference`, but reads the names of the networks from the cluster, and the variables from the releases with these `numbers`. */
-export async function compareSpecs(
-  api: ClusterApi,
-  stack: string,
-  before: readonly ServiceSpecJson[],
-  after: readonly ServiceSpecJson[],
-  numbers: readonly (number | undefined)[],
-): Promise<readonly DifferenceLine[]> {
-  const [networks, uses] = await Promise.all([
-    networkNames(api),
-    releaseVariables(api, stack, numbers),
-  ]);
-  return specDifference(before, after, stack, networks, uses);
 }
 
 /** Returns the names of the networks by id. */
