@@ -27,7 +27,9 @@ import type { ClusterApi } from '../steps/apply.ts';
 import { readTogether } from '../steps/read-together.ts';
 import { stackPath } from '../steps/release.ts';
 import type { EarlySearches } from './early-searches.ts';
-import { TaskSearches, tasksPath } from './task-searches.ts';
+import { type ServiceFiles, TaskSearches, tasksPath } from './task-searches.ts';
+
+const MAX_ATTEMPTS = 3;
 
 export type FactReader = Pick<ClusterApi, 'get' | 'tryGet'>;
 
@@ -49,8 +51,7 @@ export async function readContainerFacts(
   const unchecked = await Promise.all(
     replacedServices(transition).map(async ({ name: service, image }): Promise<UncheckedFact[]> => {
       const { found, gaps, isStopped } =
-        (await early?.filesOf(service)) ??
-        (await searches.serviceFiles(await api.get<TaskJson[]>(tasksPath(service))));
+        (await early?.filesOf(service)) ?? (await searchService(api, searches, service));
       if (isStopped) stopped.push(service);
       writtenFiles.set(service, found);
       const facts = gaps.map((gap) => ({ service, check: 'written-files', ...gap }) as const);
@@ -75,6 +76,18 @@ export async function readContainerFacts(
     else unchecked.push([{ service, check: 'next-image-volumes', reason: declared.problem }]);
   }
   return { imageVolumes, nextImageVolumes, stopped, writtenFiles, unchecked: unchecked.flat() };
+}
+
+/** Repeats a search with gaps, because those stop a script. Reading the tasks again waits for the end of an election. */
+async function searchService(
+  api: FactReader,
+  searches: TaskSearches,
+  service: string,
+): Promise<ServiceFiles> {
+  for (let attempt = 1; ; attempt++) {
+    const files = await searches.serviceFiles(await api.get<TaskJson[]>(tasksPath(service)));
+    if (attempt === MAX_ATTEMPTS || files.gaps.every((gap) => gap.isUnavoidable)) return files;
+  }
 }
 
 /** Asks the nodes for the storage that the plan depends on. Managers of 0.5.0 and later report these states themselves. */

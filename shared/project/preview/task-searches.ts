@@ -35,6 +35,7 @@ export class TaskSearches {
   readonly #api: Pick<ClusterApi, 'tryGet'>;
   readonly #limiter = new Limiter(CONCURRENT_SEARCHES);
   readonly #silentNodes = new Set<string | undefined>();
+  /** The request in progress, which concurrent searches share. */
   #nodes: Promise<Checked<NodeJson[]>> | undefined;
 
   constructor(api: Pick<ClusterApi, 'tryGet'>) {
@@ -61,12 +62,12 @@ export class TaskSearches {
       }),
     );
     const reports = results.flatMap((one) => (one.kind === 'checked' ? one.value : []));
-    const gaps: Gap[] = [];
-    for (const [at, result] of results.entries()) {
-      if (result.kind === 'checked') continue;
+    const failures = results.map(async (result, at): Promise<Gap[]> => {
+      if (result.kind === 'checked') return [];
       const isUnavoidable = result === UNSUPPORTED || (await this.#isDown(ready[at]?.NodeID));
-      gaps.push({ reason: result.reason, ...(isUnavoidable && { isUnavoidable }) });
-    }
+      return [{ reason: result.reason, ...(isUnavoidable && { isUnavoidable }) }];
+    });
+    const gaps = (await Promise.all(failures)).flat();
     if (reports.some(({ Complete }) => !Complete))
       gaps.push({ reason: 'a task has changed too many files' });
     if (ready.length > results.length)
@@ -93,7 +94,11 @@ export class TaskSearches {
   }
 
   async #isDown(nodeId: string | undefined): Promise<boolean> {
-    this.#nodes ??= this.#api.tryGet('/nodes', AbortSignal.timeout(SEARCH_MS));
+    this.#nodes ??= this.#api
+      .tryGet<NodeJson[]>('/nodes', AbortSignal.timeout(SEARCH_MS))
+      .finally(() => {
+        this.#nodes = undefined;
+      });
     const nodes = await this.#nodes;
     const node = nodes.kind === 'checked' && nodes.value.find(({ ID }) => ID === nodeId);
     return node ? node.Status.State !== 'ready' : false;
