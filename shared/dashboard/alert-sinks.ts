@@ -3,10 +3,11 @@
 import type { AlertSinkJson } from '../docker/api/alert-sinks.ts';
 import { messageOf } from '../errors.ts';
 import { EVENT_SINK_LABEL } from '../labels/names.ts';
-import type { AlertSinkType } from '../model/cluster/alert-sink.ts';
+import { type AlertSinkType, sinkSecretName } from '../model/cluster/alert-sink.ts';
 import { SEVERITIES } from '../problems/kinds.ts';
 import { statusOfError } from '../project/resolve/client.ts';
 import type { ClusterApi } from '../project/steps/apply.ts';
+import { requestReason } from '../reasons/read.ts';
 import { base64Of } from '../text/base64.ts';
 
 type Api = Pick<ClusterApi, 'get' | 'post' | 'remove'>;
@@ -62,14 +63,24 @@ export async function addSink(
     const Data = base64Of(new TextEncoder().encode(text));
     return (await api.post<{ ID: string }>(`/${kind}/create`, { Name, Labels, Data })).ID;
   };
-  const names = [...secrets.keys()].map((key) => [`${key}-secret`, secretName(name, key)]);
+  const names = [...secrets.keys()].map((key) => [`${key}-secret`, sinkSecretName(name, key)]);
   const config = JSON.stringify({ ...settings, ...Object.fromEntries(names) });
-  // The config is first, because it restricts the secrets that it names to administrators.
-  const id = await create('configs', name, config, { [EVENT_SINK_LABEL]: '' });
   const created: string[] = [];
+  let id: string | undefined;
   try {
-    for (const [key, text] of secrets)
-      created.push(await create('secrets', secretName(name, key), text));
+    for (const [key, text] of secrets) {
+      const secret = sinkSecretName(name, key);
+      // An interrupted attempt can have left the secret. The managers refuse its removal if a sink uses it.
+      created.push(
+        await create('secrets', secret, text).catch(async (error) => {
+          if (statusOfError(error) !== 409) throw error;
+          await removeSecret(api, secret);
+          return create('secrets', secret, text);
+        }),
+      );
+    }
+    // The config is last, so that an interruption cannot leave a sink without its secrets.
+    id = await create('configs', name, config, { [EVENT_SINK_LABEL]: '' });
     await testSink(api, name);
   } catch (error) {
     const result = await removeObjects(api, id, created).then(
@@ -90,11 +101,13 @@ export async function removeSink(api: Api, name: string): Promise<void> {
   const sinks = await listSinks(api);
   const sink = sinks.find(({ Name }) => Name === name);
   if (sink === undefined) throw new Error(`alert sink ${name} not found`);
+  const own = sink.Secrets.filter((secret) => secret.startsWith(sinkSecretName(name, '')));
   const shared = sinks.flatMap((other) => (other === sink ? [] : other.Secrets));
-  const own = sink.Secrets.filter(
-    (secret) => secret.startsWith(secretName(name, '')) && !shared.includes(secret),
+  await removeObjects(
+    api,
+    sink.ID,
+    own.filter((secret) => !shared.includes(secret)),
   );
-  await removeObjects(api, sink.ID, own);
 }
 
 /** Returns which alerts a sink receives. */
@@ -106,16 +119,22 @@ export function sinkFilterText({ Type, MinSeverity, Previews }: AlertSinkJson): 
   return [...SEVERITIES.slice(0, count), ...(Previews ? ['previews'] : [])].join(',');
 }
 
-/** Removes the secrets first, so that they are never left without the protection of the config. */
-async function removeObjects(api: Api, id: string, secrets: readonly string[]): Promise<void> {
+/** Removes the config first, because the managers keep the secrets of an existing sink. */
+async function removeObjects(
+  api: Api,
+  configId: string | undefined,
+  secrets: readonly string[],
+): Promise<void> {
+  if (configId !== undefined) await api.remove(`/configs/${configId}`);
   for (const secret of secrets) {
-    await api.remove(`/secrets/${encodeURIComponent(secret)}`).catch((error) => {
-      if (statusOfError(error) !== 404) throw error;
+    await removeSecret(api, secret).catch((error) => {
+      if (requestReason(error)?.code !== 'secret-retained') throw error;
     });
   }
-  await api.remove(`/configs/${id}`);
 }
 
-function secretName(sink: string, key: string): string {
-  return `alert-sink-${sink}.${key}`;
+async function removeSecret(api: Api, secret: string): Promise<void> {
+  await api.remove(`/secrets/${encodeURIComponent(secret)}`).catch((error) => {
+    if (statusOfError(error) !== 404) throw error;
+  });
 }

@@ -203,9 +203,14 @@ export const FIELDS = {
   'members-together': { services: 'string' },
   'restore-running': { volume: 'string' },
   'volume-not-empty': { volume: 'string', isClusterVolume: 'boolean?' },
-  /** `volumes` has the names of the cluster volumes that use the secret. Without it, the backup schedule uses the secret. */
-  'secret-retained': { secret: 'string', volumes: 'string?', count: 'number?' },
-  'secret-of-dns': { secret: 'string' },
+  /** Cluster volumes use the secret, or a setting of the cluster does for `purpose`. With neither field, the backup schedule uses it. */
+  'secret-retained': {
+    secret: 'string',
+    volumes: 'string?',
+    count: 'number?',
+    purpose: 'string?',
+    remedy: 'string?',
+  },
   /** No manager has issued a certificate to a joining node, and none has rejected its token. */
   'join-unanswered': { error: 'string' },
 

@@ -232,13 +232,13 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `cannot restore volume ${volume}: another restore is in progress`,
   'volume-not-empty': ({ volume, isClusterVolume }) =>
     `cannot restore volume ${volume}: the volume is not empty: ${isClusterVolume ? 'restore into a new volume' : 'remove it first, or restore under another name'}`,
-  'secret-of-dns': ({ secret }) =>
-    `secret '${secret}' is in use for DNS records: give "shoal dns enable" another secret, or run "shoal dns disable"`,
   'join-unanswered': ({ error }) => error,
-  'secret-retained': ({ secret, volumes, count }) =>
-    volumes === undefined
+  'secret-retained': ({ secret, volumes, count, purpose, remedy }) => {
+    if (purpose !== undefined) return `secret '${secret}' is in use for ${purpose}: ${remedy}`;
+    return volumes === undefined
       ? `secret '${secret}' is in use by the backup schedule: give the schedule another secret, or run "shoal backup off"`
-      : `secret '${secret}' is in use by the following ${count === 1 ? 'volume' : 'volumes'}: ${volumes}`,
+      : `secret '${secret}' is in use by the following ${count === 1 ? 'volume' : 'volumes'}: ${volumes}`;
+  },
 
   'pause-waiting': ({ volume, cause }) =>
     `waiting to pause the tasks of volume ${volume}: ${reasonText(cause)}`,

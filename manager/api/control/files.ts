@@ -8,10 +8,12 @@ import type {
 import { newId } from '../../../shared/ids.ts';
 import {
   EVENT_SINK_LABEL,
+  ROTATED_LABEL,
   SHIPPED_LABEL,
   SIGN_IN_LABEL,
   STACK_LABEL,
   STACK_VALUES_LABEL,
+  VERSION_OF_LABEL,
 } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { checkLabels } from '../../../shared/model/labels.ts';
@@ -29,6 +31,7 @@ import type { ReadView } from '../../store/types.ts';
 import { parseProvider } from '../access/provider.ts';
 import { isBackupSecret } from './backups/backup-schedule.ts';
 import type { ControlDeps } from './deps.ts';
+import { type SecretUse, secretUses } from './secret-uses.ts';
 import { sourceSecrets } from './services/references.ts';
 import { checkFileName } from './validation/names.ts';
 
@@ -94,7 +97,8 @@ export async function removeFile(
   reference: string,
   signal?: AbortSignal,
 ): Promise<void> {
-  const { id, spec } = find(store, kind, reference);
+  const file = find(store, kind, reference);
+  const { id, spec } = file;
   rejectStackValues(spec);
   const users = servicesUsing(store, kind, id, spec?.name ?? '');
   if (users.length > 0) {
@@ -128,10 +132,39 @@ export async function removeFile(
       secret: spec?.name ?? '',
     });
   }
-  const dns = store.cluster()?.spec?.dns;
-  if (kind === 'secret' && dns?.provider && dns.secret === spec?.name)
-    throw new ReasonError('invalid-argument', { code: 'secret-of-dns', secret: dns.secret });
+  if (kind === 'secret') checkSettingUses(store, file);
   await writer.write([removeAction(kind, id)], signal);
+}
+
+/** Throws if a setting of the cluster needs the secret. */
+function checkSettingUses(view: ReadView, { spec, meta }: Secret | Config): void {
+  const { name = '', labels = {} } = spec ?? {};
+  const stack = labels[STACK_LABEL];
+  // `stack rm` removes the configs of a stack after its services and secrets.
+  const isRemovedNext = ({ config }: SecretUse) =>
+    stack !== undefined && config?.spec?.labels[STACK_LABEL] === stack && !hasServices(view, stack);
+  const use = secretUses(view, name).find((one) => !isRemovedNext(one));
+  if (use === undefined) return;
+  // `secret rotate` stores the new content as a version, removes the secret, and creates it again with that content.
+  const isRotated = view
+    .byKey('secret', 'label', labelFilterKey(`${VERSION_OF_LABEL}=${name}`))
+    .some(
+      (next) =>
+        next.spec?.labels[VERSION_OF_LABEL] === name &&
+        (next.meta?.version ?? 0) > (meta?.version ?? 0) &&
+        (stack === undefined || ROTATED_LABEL in next.spec.labels),
+    );
+  if (isRotated) return;
+  throw new ReasonError('invalid-argument', {
+    code: 'secret-retained',
+    secret: name,
+    purpose: use.purpose,
+    remedy: use.remedy,
+  });
+}
+
+function hasServices(view: ReadView, stack: string): boolean {
+  return view.countByKey('service', 'label', labelFilterKey(`${STACK_LABEL}=${stack}`)) > 0;
 }
 
 /** The secret with a stack's values changes only through `UpdateStackValues` and the deletion of the stack's data. */
@@ -149,9 +182,7 @@ function retainingStack(view: ReadView, id: string): string | undefined {
   return view
     .byKey('releaseSpec', 'secret', id)
     .map(({ stack }) => stack)
-    .find(
-      (stack) => view.countByKey('service', 'label', labelFilterKey(`${STACK_LABEL}=${stack}`)) > 0,
-    );
+    .find((stack) => hasServices(view, stack));
 }
 
 function checkFileSpec(kind: FileKind, spec: FileSpec): void {

@@ -34,12 +34,16 @@ export class AlertSinks {
       .flatMap(({ id, spec }) => {
         if (spec === undefined || !isAlertSink(spec)) return [];
         const settings = parseAlertSink(spec.data);
-        const error = this.#deliveries.get(id)?.error ?? '';
+        const secrets = secretsOf(settings);
+        const missing = secrets.find((name) => !this.#deps.store.byName('secret', name));
+        const error = missing
+          ? `secret ${missing} not found: create it, or remove the sink and add it again`
+          : (this.#deliveries.get(id)?.error ?? '');
         return {
           id,
           name: spec.name,
           type: settings.target.kind,
-          secrets: secretsOf(settings),
+          secrets,
           error,
           ...(isHeartbeat(spec) ? { minSeverity: '', previews: false } : settings.filter),
         };

@@ -17,6 +17,19 @@ export function isAlertSinkType(type: unknown): type is AlertSinkType {
   return ALERT_SINK_TYPES.some((known) => known === type);
 }
 
+/** The secrets that `shoal alert sink add` can create, by the start of their key in the sink's settings. */
+const SINK_SECRET_KEYS = ['url', 'password', 'token', 'ca'];
+
+export function sinkSecretName(sink: string, key: string): string {
+  return `alert-sink-${sink}.${key}`;
+}
+
+/** Reports whether a name is reserved for the secret of an alert sink, or for a version of that secret. */
+export function isSinkSecretName(name: string): boolean {
+  const [first = '', ...rest] = name.split('.');
+  return first.startsWith('alert-sink-') && rest.some((part) => SINK_SECRET_KEYS.includes(part));
+}
+
 /** Reports whether a config declares an alert sink. The other settings are not validated. */
 export function isAlertSink(spec: Spec): boolean {
   return isAlertSinkType(settingsOf(spec).type);

@@ -153,8 +153,8 @@ export function ofStack(stack: string): string {
 
 /**
  * Removes a stack's releases and services, then its secrets, configs and networks. `report` receives the kind and name of each
- * object. Volumes are kept, and `keep` receives the reason for each secret that stays with them or with the backup
- * schedule. Returns false if the stack does not exist.
+ * object. Volumes are kept, and `keep` receives the reason for each secret that stays with them or with a setting of
+ * the cluster. Returns false if the stack does not exist.
  */
 export async function removeStack(
   api: ClusterApi,

@@ -1,10 +1,10 @@
 // Rules for the managers' outbound connections (metric sources, event sinks and backups), and for the secrets that they use.
 
-import { isShoalError } from '../../../../shared/errors.ts';
 import type { AutoscaleMetric, SourceAuth } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import { Service, type ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { SIGN_IN_LABEL, STACK_LABEL, STACK_VALUES_LABEL } from '../../../../shared/labels/names.ts';
+import { STACK_LABEL, STACK_VALUES_LABEL } from '../../../../shared/labels/names.ts';
 import { specInLabels } from '../../../../shared/model/autoscale/labels.ts';
+import { isSinkSecretName } from '../../../../shared/model/cluster/alert-sink.ts';
 import {
   type Address,
   addressOf,
@@ -16,12 +16,7 @@ import {
 import { decodeText } from '../../../../shared/text/text.ts';
 import { parseMailServer } from '../../../integrations/events/messages/mail.ts';
 import { parseServiceUrl } from '../../../integrations/events/messages/services.ts';
-import {
-  isSink,
-  parseSink,
-  type SinkSettings,
-  secretsOf,
-} from '../../../integrations/events/settings.ts';
+import { isSink, parseSink, type SinkSettings } from '../../../integrations/events/settings.ts';
 import { resolveAddress, type ServiceLookup } from '../../../integrations/outbound/resolve.ts';
 import {
   type NetworkLookup,
@@ -29,7 +24,7 @@ import {
   resolveOnNetworks,
 } from '../../../integrations/outbound/service-networks.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { parseProvider } from '../../access/provider.ts';
+import { ifValid, secretUses } from '../secret-uses.ts';
 import { hasScopePrefix } from './other-teams.ts';
 import { type Context, ownsService, type Restriction, setting } from './rules.ts';
 
@@ -123,16 +118,12 @@ export function clusterSecret(name: string, { view }: Context): string[] {
   }
   if (view.cluster()?.spec?.dns?.secret === name) uses.push('DNS records');
   if (view.byName('secret', name)?.spec?.labels[STACK_VALUES_LABEL]) uses.push("a stack's values");
-  for (const sink of sinksOf(view)) {
-    if (secretsOf(sink).includes(name)) uses.push('an event sink');
-  }
-  for (const { spec } of view.all('config')) {
-    if (spec?.labels[SIGN_IN_LABEL] === undefined) continue;
-    if (ifValid(() => [parseProvider(spec.data).clientSecret]).includes(name)) uses.push('sign-in');
-  }
+  uses.push(...secretUses(view, name).map(({ purpose }) => purpose));
+  // Such a secret exists before its sink is created, and for a moment after the sink is removed.
+  if (isSinkSecretName(name)) uses.push('an alert sink');
   return name === ''
     ? []
-    : uses.map((use) => `the secret ${name}, which the cluster uses for ${use}`);
+    : [...new Set(uses)].map((use) => `the secret ${name}, which the cluster uses for ${use}`);
 }
 
 /** Restricts the use of a secret that the managers read for a service. */
@@ -272,14 +263,4 @@ function requestOf(source: Source, { view, spec }: ServiceContext): unknown {
 function secretsIn(auth: SourceAuth | undefined): string[] {
   const { username: _, ...secrets } = auth ?? { username: '' };
   return Object.values<string>(secrets).filter((name) => name !== '');
-}
-
-/** Managers do not act on settings that cannot be parsed. */
-function ifValid<T>(parse: () => T[]): T[] {
-  try {
-    return parse();
-  } catch (error) {
-    if (isShoalError(error, 'invalid-argument')) return [];
-    throw error;
-  }
 }

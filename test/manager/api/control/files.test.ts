@@ -1,8 +1,9 @@
 import test from 'ava';
 import { createFile } from '../../../../manager/api/control/files.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
+import { updateAction } from '../../../../manager/store/tables.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { NodeRole, SecretSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Cluster, NodeRole, SecretSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture } from '../../../support/control.ts';
 import { nodeFixture } from '../../../support/objects.ts';
 
@@ -138,3 +139,58 @@ test('a driver-backed secret has no data, keeps its driver and requires support 
   t.like(the.store.get('secret', id)?.spec, { labels: { a: 'b' }, driver: { name: 'vault' } });
   t.is(unsupportedFeatureInUse(the.store, []), 'secret-drivers');
 });
+
+const SINK = { 'shoal.event-sink': '' };
+const SETTINGS: readonly [purpose: string, labels: Record<string, string>, settings: object][] = [
+  ['an alert sink', SINK, { type: 'slack', 'url-secret': 'key' }],
+  ['an event sink', SINK, { type: 'webhook', url: 'http://hook.test', 'signature-secret': 'key' }],
+  [
+    'sign-in',
+    { 'shoal.sign-in': '' },
+    { issuer: 'https://id.test', 'client-id': 'shoal', 'client-secret': 'key', claim: 'email' },
+  ],
+];
+const fileSpec = (name: string, labels: Record<string, string>, text = 'data') =>
+  SecretSpec.fromPartial({ name, labels, data: Buffer.from(text) });
+
+for (const [purpose, labels, settings] of SETTINGS) {
+  test(`a secret that the cluster uses for ${purpose} can be rotated, but not removed`, async (t) => {
+    const the = await controlFixture();
+    await the.createFile('secret', 'key');
+    await createFile(the, 'config', fileSpec('setting', labels, JSON.stringify(settings)));
+    const message = new RegExp(`^secret 'key' is in use for ${purpose}: run "shoal .* rm setting"`);
+    await t.throwsAsync(the.remove('secret', 'key'), { message });
+
+    await createFile(the, 'secret', fileSpec('key.2', { 'shoal.version-of': 'key' }));
+    await the.remove('secret', 'key');
+    await the.createFile('secret', 'key');
+    await t.throwsAsync(the.remove('secret', 'key'), { message });
+    await the.remove('config', 'setting');
+    await the.remove('secret', 'key');
+  });
+
+  test(`a stack without services can lose the secret that its config uses for ${purpose}`, async (t) => {
+    const the = await controlFixture();
+    const ofStack = { 'com.docker.stack.namespace': 'shop' };
+    await the.createService({ name: 'shop_web', labels: ofStack });
+    await createFile(the, 'secret', fileSpec('key', ofStack));
+    const config = fileSpec('setting', { ...labels, ...ofStack }, JSON.stringify(settings));
+    await createFile(the, 'config', config);
+    await t.throwsAsync(the.remove('secret', 'key'), { message: /is in use for/ });
+    await the.remove('service', 'shop_web');
+    await the.remove('secret', 'key');
+  });
+}
+
+for (const [purpose, settings] of [
+  ['DNS records', { dns: { provider: 'cloudflare', secret: 'key' } }],
+  ['the ACME account', { acme: { directory: 'https://ca.test', eabSecret: 'key' } }],
+] as const) {
+  test(`a secret that the cluster uses for ${purpose} cannot be removed`, async (t) => {
+    const the = await controlFixture();
+    await the.createFile('secret', 'key');
+    const cluster = Cluster.fromPartial({ ...the.store.cluster(), spec: settings });
+    await the.writer.write([updateAction('cluster', cluster)]);
+    await t.throwsAsync(the.remove('secret', 'key'), { message: new RegExp(`for ${purpose}: `) });
+  });
+}

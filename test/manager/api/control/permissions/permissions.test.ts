@@ -2,7 +2,7 @@ import test from 'ava';
 import { AuditLog } from '../../../../../manager/api/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../../../manager/api/control/authorized-control.ts';
 import { own, type Table } from '../../../../../manager/api/control/permissions/rules.ts';
-import { createAction } from '../../../../../manager/store/tables.ts';
+import { createAction, removeAction } from '../../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { ownerOf } from '../../../../../shared/access/io/image-owner.ts';
 import type { Named } from '../../../../../shared/access/scope.ts';
@@ -231,7 +231,7 @@ test('an operator is denied the ports of SSH and Shoal', async (t) => {
 const GRANTS: readonly [string, object, RegExp][] = [
   ['the backup passphrase', { secrets: [{ secretName: 'shop_passphrase' }] }, /for backups/],
   ["a sink's secret", { secrets: [{ secretName: 'shop_sink' }] }, /for an event sink/],
-  ["an alert sink's URL", { secrets: [{ secretName: 'shop_topic' }] }, /for an event sink/],
+  ["an alert sink's URL", { secrets: [{ secretName: 'shop_topic' }] }, /for an alert sink/],
   ['the sign-in secret', { secrets: [{ secretName: 'shop_oidc' }] }, /for sign-in/],
   [
     'a volume plugin',
@@ -510,8 +510,11 @@ test('an unscoped operator can set priorities, but cannot modify objects that th
   ] as const) {
     await t.throwsAsync(control.remove(RemoveRequest.fromPartial({ kind, id })), DENIED);
   }
-  await the.remove('secret', 'shop_sink');
-  await t.throwsAsync(control.create({ object: file('secret', 'shop_sink') }), DENIED);
+  await the.writer.write([
+    removeAction('secret', the.store.byName('secret', 'shop_sink')?.id ?? ''),
+  ]);
+  for (const name of ['shop_sink', 'alert-sink-new.url'])
+    await t.throwsAsync(control.create({ object: file('secret', name) }), DENIED);
 });
 
 const login = (fields: object) =>
