@@ -53,6 +53,7 @@ export function outcomeText(slot: FailedSlotJson, now: string): string {
 const OUTCOMES: Readonly<Record<string, string>> = {
   starting: 'a replacement is starting',
   running: 'a replacement is running',
+  kept: 'the previous task keeps running',
   completed: 'a replacement has completed',
   stopped: 'no replacement is needed',
   abandoned: 'the restart policy allows no further attempt',

@@ -40,7 +40,7 @@ export type FailedSlotJson = Readonly<{
   Failures: Integer;
   /**
    * The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is
-   * needed. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
+   * needed. `kept` means that the task that the failed one was to replace keeps running. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
    */
   Outcome: string;
   /** The restart delay, while the outcome is `waiting`. */

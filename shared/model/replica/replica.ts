@@ -110,11 +110,16 @@ function liveState<T extends TaskFacts>(live: T, tasks: readonly T[]): ReplicaSt
   return isUnhealthy(live) ? 'unhealthy' : 'starting';
 }
 
+/** Reports whether the restart policy allows no replacement of a failed task that is the newest of its replica. */
+export function isAbandoned({ restart, isWanted }: TaskFacts): boolean {
+  // The orchestrator creates a replacement in the transaction that shuts down the failed task.
+  return restart.condition === 'none' || (restart.maxAttempts > 0 && !isWanted);
+}
+
 function endedState(newest: TaskFacts, isServer: () => boolean): ReplicaState {
   const { restart, isWanted } = newest;
   if (isFailure(newest)) {
-    // The orchestrator creates a replacement in the transaction that shuts down the failed task.
-    if (restart.condition === 'none' || (restart.maxAttempts > 0 && !isWanted)) return 'abandoned';
+    if (isAbandoned(newest)) return 'abandoned';
   } else if (newest.state === 'complete') {
     if (restart.condition === 'any' && isWanted) return 'idle';
     return isServer() ? 'exited' : 'finished';

@@ -4,6 +4,7 @@ import type {
 } from '../../../../shared/gen/shoal/v1/advice.ts';
 import { type Service, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';
+import { isAbandoned } from '../../../../shared/model/replica/replica.ts';
 import { isFailure } from '../../../../shared/model/replica/task.ts';
 import { isOneOff } from '../../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
@@ -38,7 +39,7 @@ export function serviceFailures(
     if (latest === undefined || newest === undefined) continue;
     const next = isPreStart(latest)
       ? nextOfStep(service, latest)
-      : nextOf(view, service, newest, nowMs);
+      : nextOf(view, service, newest, tasks, nowMs);
     const recent = failed.filter((task) => nowMs - (task.status?.atMs ?? 0) <= RECENT_MS);
     if (recent.length === 0 && !UNRECOVERED.has(next.outcome)) continue;
     // A task with a restart delay replaced a failed task. If it is the oldest, that predecessor has been deleted.
@@ -104,13 +105,23 @@ function nextOfStep({ preStart }: Service, failed: Task): Next {
   return { outcome: preStart?.taskId === failed.id ? 'paused' : 'superseded' };
 }
 
-/** Describes the state of a slot by its newest task. */
-function nextOf(view: ReadView, service: Service, newest: Task, nowMs: number): Next {
+/** Describes the state of a slot, which has `tasks`. */
+function nextOf(
+  view: ReadView,
+  service: Service,
+  newest: Task,
+  tasks: readonly Task[],
+  nowMs: number,
+): Next {
   const state = stateOf(newest);
   if (state === TaskState.COMPLETE && !isReported(view, newest)) return { outcome: 'completed' };
   if (!isWanted(newest.desiredState)) {
+    // After a failed start-first update, the slot continues with the task that was to be replaced.
+    if (tasks.some((task) => isWanted(task.desiredState) && stateOf(task) === TaskState.RUNNING))
+      return { outcome: 'kept' };
     const isCurrent = newest.jobIteration === jobIterationOf(service);
-    return { outcome: isCurrent && isReported(view, newest) ? 'abandoned' : 'stopped' };
+    const isFinal = isReported(view, newest) && isAbandoned(new StoredTask(view, newest));
+    return { outcome: isCurrent && isFinal ? 'abandoned' : 'stopped' };
   }
   // This includes a task that was rejected during its delay. The orchestrator replaces it when the delay ends.
   if (newest.startNotBeforeMs > nowMs) {

@@ -36,7 +36,7 @@ export interface FailedSlot {
   memoryLimitBytes: number;
   /** Number of recent failures in the slot. */
   failures: number;
-  /** waiting, starting, running, completed, stopped or abandoned. */
+  /** waiting, starting, running, kept, completed, stopped or abandoned. */
   outcome: string;
   /** The restart delay and the time at which it ends. Set if the outcome is `waiting`. */
   backoffMs: number;

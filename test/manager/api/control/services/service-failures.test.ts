@@ -39,6 +39,7 @@ function failuresOf(...tasks: Task[]) {
 const failed = (ageMs: number, fields = {}) => task(ageMs, FAILED, SHUTDOWN, fields);
 const delayed = { startNotBeforeMs: NOW_MS + 25_000 };
 const onFailure = { spec: taskSpecFixture({ restart: { condition: 'on-failure' } }) };
+const limited = { spec: taskSpecFixture({ restart: { maxAttempts: 1 } }) };
 const DAY_MS = 86_400_000;
 
 const OUTCOMES: Record<string, [tasks: Task[], outcome: string | undefined]> = {
@@ -47,7 +48,16 @@ const OUTCOMES: Record<string, [tasks: Task[], outcome: string | undefined]> = {
   'a replacement after its delay': [[failed(9_000), task(5_000, READY, RUNNING)], 'starting'],
   'a recent recovery': [[failed(9_000), task(5_000, RUNNING, RUNNING)], 'running'],
   'an old recovery': [[failed(DAY_MS), task(5_000, RUNNING, RUNNING)], undefined],
-  'an old failure without a replacement': [[failed(DAY_MS)], 'abandoned'],
+  'an old failure after the last attempt': [[failed(DAY_MS, limited)], 'abandoned'],
+  'a failure that needs no replacement': [[failed(9_000)], 'stopped'],
+  'a failed replacement of a running task': [
+    [task(9_000, RUNNING, RUNNING), failed(5_000, limited)],
+    'kept',
+  ],
+  'an old failed replacement of a running task': [
+    [task(2 * DAY_MS, RUNNING, RUNNING), failed(DAY_MS)],
+    undefined,
+  ],
   'a failure of an earlier job run': [[failed(DAY_MS, { jobIteration: 1 })], undefined],
   'a successful retry': [[failed(9_000), task(5_000, COMPLETE, SHUTDOWN, onFailure)], 'completed'],
   'an expected exit': [[task(5_000, COMPLETE, SHUTDOWN, onFailure)], undefined],
@@ -76,7 +86,7 @@ test('serviceFailures() lists five slots, with unrecovered ones first', (t) => {
     failed(slot * 1000, { slot }),
     task(0, RUNNING, RUNNING, { slot }),
   ]);
-  const { slots, moreSlots, failures } = failuresOf(...recovered, failed(60_000));
+  const { slots, moreSlots, failures } = failuresOf(...recovered, failed(60_000, limited));
   t.deepEqual(
     [slots.map(({ name }) => name).join(), moreSlots, failures],
     ['web.1,web.2,web.3,web.4,web.5', 2, 7],
