@@ -22,6 +22,7 @@ import { errorRatio, isAbandoned, routeStatuses } from '../integrations/traffic/
 import { displayName } from '../model/find.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
+import { hasSpec, revertedRelease } from '../model/services/release-specs.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
 import { describeMissing, holdsConnections, scalingOf } from '../model/services/scaling.ts';
 import { describeFallback } from '../safety/working-version.ts';
@@ -90,7 +91,7 @@ export function evaluateStack(facts: Facts, name: string): Evaluation {
   const findings = {
     ...ofGit,
     // The problem of a failed commit already describes its release.
-    'release-failed': ofGit['git-failed']?.cause === undefined ? releaseFailed(releases) : {},
+    'release-failed': ofGit['git-failed']?.cause === undefined ? releaseFailed(view, releases) : {},
     'release-stalled': paused ? releaseStalled(view, paused) : {},
     ...imageFindings(facts, name),
   };
@@ -104,14 +105,16 @@ export function isPreview(view: ReadView, stack: string): boolean {
 }
 
 /** Detects a stack whose last release has failed. Each further failure gives the problem a new start. */
-export function releaseFailed(releases: readonly Release[]): Finding {
+export function releaseFailed(view: ReadView, releases: readonly Release[]): Finding {
   const sorted = newestFirst(releases);
   const at = sorted.findIndex(
     (one) => stateOf(one) === 'failed' || (stateOf(one) === 'deployed' && kindOf(one) !== 'undo'),
   );
   const last = sorted[at];
   if (last === undefined || stateOf(last) !== 'failed') return {};
-  const undo = sorted[at - 1]?.kind === 'undo' ? ' and is rolled back' : '';
+  if (at === 0 && isRevertedManually(view, last)) return {};
+  const isUndone = sorted[at - 1]?.kind === 'undo' || revertedRelease(view, sorted) !== undefined;
+  const undo = isUndone ? ' and is rolled back' : '';
   const good = sorted.slice(at).find((one) => stateOf(one) === 'deployed');
   return {
     cause: `release ${last.number} failed${undo}: ${last.message}`,
@@ -120,6 +123,22 @@ export function releaseFailed(releases: readonly Release[]): Finding {
     }),
     sinceMs: last.finishedAtMs || (last.meta?.createdAtMs ?? 0),
   };
+}
+
+/**
+ * Reports whether a user has replaced all specs that a failed release has applied, as with the rollback of a service. An
+ * automatic rollback does not count, because the user may not have noticed the failure.
+ */
+function isRevertedManually(view: ReadView, { services, finishedAtMs }: Release): boolean {
+  const changes = services.filter(({ applied, runsOnce }) => applied > 0 && !runsOnce);
+  return (
+    changes.length > 0 &&
+    changes.every(({ name, specId }) => {
+      const { state = '', startedAtMs = 0 } = view.byName('service', name)?.updateStatus ?? {};
+      const isManual = state === 'rollback_completed' && startedAtMs > finishedAtMs;
+      return !hasSpec(view, name, specId) && (isManual || !state.startsWith('rollback'));
+    })
+  );
 }
 
 /**
@@ -154,7 +173,7 @@ function updateStalled(facts: Facts, service: Service, tasks: readonly Task[]): 
   if (state.endsWith('completed')) return {};
   // The problems of the stack already cover an update that a release has started.
   const releases = view.byKey('release', 'stack', spec?.labels[STACK_LABEL] ?? '');
-  const isCovered = releases.some(isRunning) || releaseFailed(releases).cause !== undefined;
+  const isCovered = releases.some(isRunning) || releaseFailed(view, releases).cause !== undefined;
   if (isCovered && !facts.active('update-stalled', id)) return {};
   if (state.endsWith('paused') && heldBy === undefined)
     return { cause: message || 'the update is paused' };

@@ -6,6 +6,7 @@ import type { SubjectType } from '../../shared/problems/kinds.ts';
 import { problemId, problemOf } from '../../shared/problems/problem.ts';
 import { isSink } from '../integrations/events/settings.ts';
 import { isDown, isDrained } from '../model/nodes/node-state.ts';
+import { stateOf } from '../model/services/releases.ts';
 import { labelFilterKey, listenerKeys } from '../store/indexes.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
 import type { Change, ReadView } from '../store/types.ts';
@@ -93,6 +94,7 @@ export class WorkQueue {
       case 'service':
         this.add('service', object.id);
         this.#addIfAdvised(object.spec?.labels[STACK_LABEL] ?? '');
+        this.#addIfFailed(object.spec?.labels[STACK_LABEL] ?? '');
         this.#addEach('service', view.byKey('service', 'authTarget', object.spec?.name ?? ''));
         if (routesOfSpec(object.spec).length + routesOfSpec(previous?.spec).length > 0)
           this.#addEach('cluster', view.all('cluster'));
@@ -147,6 +149,12 @@ export class WorkQueue {
 
   #addIfAdvised(stack: string): void {
     if (IMAGE_KINDS.some((kind) => this.#view.get('alert', problemId(kind, stack))))
+      this.add('stack', stack);
+  }
+
+  /** The rollback of a service can end the problem of its stack's failed release. */
+  #addIfFailed(stack: string): void {
+    if (this.#view.byKey('release', 'stack', stack).some((one) => stateOf(one) === 'failed'))
       this.add('stack', stack);
   }
 

@@ -25,6 +25,14 @@ export function sourceSummary({ Paused, AccessFailure, Commit }: GitSourceJson):
   return commit ? `${commit}, but the branch cannot be read` : 'the branch cannot be read';
 }
 
+/** Returns the warning that a manual release pauses the stack's branch, or nothing if no branch is being followed. */
+export function pauseNotices(source: GitSourceJson | undefined): string[] {
+  if (source === undefined || source.Paused !== undefined) return [];
+  return [
+    `This stack follows the Git branch ${source.Settings.Branch}. A manual change pauses deployments from Git. When you resume them, the branch replaces your change.`,
+  ];
+}
+
 /** Reports whether the cluster has finished its work on the newest commit that it can know. */
 export function isSettled({ Paused, Syncing, Head, Commit }: GitSourceJson): boolean {
   if (Paused !== undefined) return true;

@@ -239,7 +239,7 @@ const TABLE = {
     subject: 'stack',
     severity: 'warning',
     condition:
-      "The stack's last deployment or rollback has failed. The problem ends when a deployment or a manual rollback succeeds.",
+      "The stack's last deployment or rollback has failed. The problem ends when a deployment or a manual rollback succeeds, including the manual rollback of each service that the release has changed.",
     delayMs: 0,
     remedy: 'read "shoal stack history NAME", and deploy a fix',
   },

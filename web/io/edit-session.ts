@@ -1,6 +1,7 @@
 // Previews and applies the editor's draft, against one state of a stack or service.
 
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
+import { pauseNotices } from '../../shared/git/text.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { applyEdit, reviewEdit } from '../../shared/project/edit/apply-edit.ts';
 import {
@@ -149,12 +150,26 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
       : [];
   return {
     base,
-    notices: base === undefined ? [] : notices,
+    notices: [
+      ...(isStored ? rollbackNotices(deployed) : []),
+      ...(base === undefined ? [] : notices),
+      ...pauseNotices(deployed.git),
+    ],
     ...(isStored && { generate: () => stackSession(deployed, generatedSource(deployed), hashes) }),
     preview,
     storedNames: () => preparer.storedNames(),
     reopen,
   };
+}
+
+function rollbackNotices({ newest }: Deployed): string[] {
+  if (newest?.RolledBack === undefined) return [];
+  const event = `Rolled back after release ${newest.Number}: ${newest.RolledBack.join(', ')}.`;
+  return [
+    newest.RevertedTo === undefined
+      ? `${event} The files show the version that failed. It is deployed again only if you edit that service.`
+      : `${event} These are the files of release ${newest.RevertedTo}, which the stack runs.`,
+  ];
 }
 
 function generatedNotice({ stored, release }: Deployed): string {

@@ -4,6 +4,7 @@ import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { compareSpecs } from '../../shared/project/edit/io/compare-specs.ts';
+import { pauseNotices } from '../../shared/git/text.ts';
 import type { Finding } from '../../shared/project/plan/findings.ts';
 import {
   liveSpecs,
@@ -20,7 +21,7 @@ import { readPlan, readServicePlan } from '../../shared/project/preview/read-pla
 import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
-import { stackPath } from '../../shared/project/steps/release.ts';
+import { followedBranch, stackPath } from '../../shared/project/steps/release.ts';
 import { change, cluster } from './api.ts';
 
 type Difference = readonly DifferenceLine[];
@@ -68,12 +69,20 @@ const OVERRIDES = [
   'allowDestructive',
 ] as const;
 
+type StackRollback = Rollback &
+  RollbackPreview &
+  Readonly<{
+    /** Whether the rollback records a release. Without steps, that release ends the failure of the newest one. */
+    hasEffect: boolean;
+    notices: readonly string[];
+  }>;
+
 /** If `to` is 0, the managers choose the release as for `shoal rollback`. */
 export async function previewStackRollback(
   stack: string,
   to: number,
   keepData: boolean,
-): Promise<Rollback & RollbackPreview> {
+): Promise<StackRollback> {
   const features = await clusterFeatures(cluster);
   const checksPlans = features.has('release-plans');
   const bodyOf = (To: number, allowed: Allowed) => ({
@@ -88,6 +97,8 @@ export async function previewStackRollback(
     previewRollback(cluster, stack, bodyOf(to, allowed)),
   );
   const plan = await readPlan(cluster, preview.change);
+  const [newest] = await cluster.get<ReleaseJson[]>(`${stackPath(stack)}/releases`);
+  const git = features.has('git-sources') ? await followedBranch(cluster, stack) : undefined;
   const start = async (allowed: Allowed) => {
     await prepareBinds(cluster, stack, preview.binds);
     await cluster.post(
@@ -101,6 +112,8 @@ export async function previewStackRollback(
     difference: await compareSpecs(cluster, stack, preview.change, [preview.release.RollbackTo]),
     findings: [...plan.findings, ...preview.binds.findings],
     canCopy: features.has('data-carries'),
+    hasEffect: preview.steps.length > 0 || newest?.State !== 'deployed' || newest.Kind === 'undo',
+    notices: pauseNotices(git),
     start,
   };
 }

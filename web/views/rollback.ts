@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { messageOf, refresh } from '../io/feeds.ts';
 import { previewServiceRollback, previewStackRollback, type Rollback } from '../io/releases.ts';
 import type { ServiceRow } from '../model.ts';
-import { Dialog } from './dialog.ts';
+import { Dialog, Warnings } from './dialog.ts';
 import { Difference } from './difference.ts';
 import { confirmWarnings, KeepData, Plan, Refusals, useConsent } from './plan.ts';
 import { useLoaded } from './use-loaded.ts';
@@ -34,14 +34,22 @@ export function StackRollback({
         isChecked: keepData,
         change: setKeepData,
       }),
-      plan: plan?.steps.length ? plan : undefined,
+      plan: plan?.hasEffect ? plan : undefined,
       close,
     },
+    plan?.hasEffect && h(Warnings, { warnings: plan.notices }),
     plan &&
       h(
         'ul',
         { class: 'steps' },
-        plan.steps.length === 0 && h('li', { class: 'quiet' }, 'No changes.'),
+        plan.steps.length === 0 &&
+          h(
+            'li',
+            { class: 'quiet' },
+            plan.hasEffect
+              ? `The services already match release ${number}. The rollback records that, and ends the failure of the newest release.`
+              : 'No changes.',
+          ),
         plan.release.Warnings.map((text) => h('li', { key: text, class: 'quiet' }, text)),
       ),
   );

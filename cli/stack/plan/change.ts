@@ -78,6 +78,8 @@ export type StackChange = Readonly<{
   specs: readonly ServiceSpecJson[];
   /** Names of the services that belong to the stack but are not in the Compose file. */
   others: readonly string[];
+  /** Whether the deployment removes all services that are not in the files. */
+  prunes: boolean;
   /** The specs of those services that the deployment does not prune. */
   leftOver: readonly ServiceSpecJson[];
   /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
@@ -221,6 +223,7 @@ export async function stackChange(
     services: [...inFile],
     specs: after.services,
     others,
+    prunes: prune && others.every((other) => steps.some(({ name }) => name === other)),
     leftOver: prune ? [] : specs.filter(({ Name }) => others.includes(Name)),
     foreignVolumes: liveVolumes
       .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))

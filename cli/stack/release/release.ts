@@ -60,6 +60,7 @@ async function recordRelease(
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },
     expiresVolumes: options.expiresVolumes,
     allowSharedVolumes,
+    prunes: change.prunes,
     skipped: change.hasVerdicts ? change.skipped : [],
     conversions: change.hasReleaseConversions ? change.conversions : [],
     plan: planFields(change, options.consent, findings),

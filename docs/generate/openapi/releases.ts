@@ -115,6 +115,14 @@ export const RELEASES: Section = {
       description:
         'Validates and authorizes all changes, and records them as a release. The networks, secrets, configs and volumes must exist. A request that repeats the release in progress returns that release. If the stack already matches its newest release and the request, the response has no release and nothing is applied.',
       ...CHANGES,
+      query: {
+        'after?': integer(
+          "Refuses the request unless the stack's newest release has this number. 0 requires a stack without releases.",
+        ),
+        'prune?': boolean(
+          'Refuses the request if the stack has a service that is in neither `Changes` nor `Watch`.',
+        ),
+      },
       body: { schema: DEPLOYMENT },
       responses: CREATED,
     },

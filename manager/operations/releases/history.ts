@@ -6,12 +6,12 @@ import type {
   ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
-import { sameValue } from '../../../shared/model/equal.ts';
-import { withSortedLists } from '../../../shared/model/service/list-order.ts';
+import { declaredSpec, isEquivalent, specOf } from '../../model/services/release-specs.ts';
 import { isRunning, stateOf } from '../../model/services/releases.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView, Tables } from '../../store/types.ts';
+
+export { declaredSpec, isEquivalent, specOf } from '../../model/services/release-specs.ts';
 
 /** Returns the stored releases of a stack, newest first. */
 export function storedReleases(view: ReadView, stack: string): Release[] {
@@ -65,10 +65,6 @@ export function servicesOf(view: ReadView, stack: string): Map<string, Service> 
   return new Map(objectsOf(view, 'service', stack).map((one) => [one.spec?.name ?? '', one]));
 }
 
-export function specOf(view: ReadView, specId: string): ServiceSpec | undefined {
-  return view.get('releaseSpec', specId)?.service;
-}
-
 /** Returns the specs that a release deploys, by service name. */
 export function specsOf(view: ReadView, { services }: Release): Map<string, ServiceSpec> {
   return new Map(
@@ -77,24 +73,6 @@ export function specsOf(view: ReadView, { services }: Release): Map<string, Serv
       return spec ? [[name, spec] as const] : [];
     }),
   );
-}
-
-/** Returns a service's spec as a release records it. An autoscaled service has its declared count, not its current one. */
-export function declaredSpec(service: Service | undefined): ServiceSpec | undefined {
-  const spec = service?.spec;
-  if (spec?.mode?.$case !== 'replicated' || !followsLoad(spec)) return spec;
-  return { ...spec, mode: { $case: 'replicated', value: { replicas: service?.declaredReplicas } } };
-}
-
-/** Reports whether two specs are equal, apart from forced restarts, registry credentials and orders that have no effect. */
-export function isEquivalent(a: ServiceSpec | undefined, b: ServiceSpec | undefined): boolean {
-  return a === b || sameValue(comparable(a), comparable(b));
-}
-
-function comparable(spec: ServiceSpec | undefined): unknown {
-  const task = spec?.task && withSortedLists(spec.task);
-  const container = { ...task?.container, registryAuth: '' };
-  return spec && { ...spec, task: { ...task, forceUpdate: 0, container } };
 }
 
 /** Returns the names of the services that something other than the newest release has changed, removed or added. */

@@ -81,6 +81,7 @@ import {
   readableEntries,
   sourcesInQuestion,
 } from './plan-facts.ts';
+import { checkPreconditions } from './preconditions.ts';
 import { Recorder } from './record.ts';
 import {
   forgetActions,
@@ -481,6 +482,7 @@ async function create(
   // Remove what an earlier stack with this name has left.
   if (newest === undefined) await files.writer.write(historyRemoval(store, stack));
   const deployment = wanted?.$case === 'deployment' ? wanted.value : undefined;
+  if (deployment) checkPreconditions(store, caller, stack, history, deployment);
   const expiresAtMs = expiryOf(deps, stack, newest, deployment);
   // Each new period of the expiry needs its own consent.
   const deletes = deployment?.expiresInMs === undefined ? newest : deployment;

@@ -6,6 +6,7 @@ import { isOpen } from '../../../shared/project/wait/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { concealedSpec } from '../../api/control/reads/conceal.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
+import { revertedRelease, rolledBackServices } from '../../model/services/release-specs.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';
 import { toStoreObject } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -13,7 +14,7 @@ import { subjectOfSpec } from './changes.ts';
 import { canReadSource, sourceOf } from './compose-files.ts';
 import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
-import { modifiedServices, specOf } from './history.ts';
+import { modifiedServices, specOf, storedReleases } from './history.ts';
 import { observe } from './observe.ts';
 import { waitOf } from './step.ts';
 import { transferProgress, transfersOf } from './transfer-status.ts';
@@ -63,6 +64,7 @@ export function statusOf(
     stateOf(release) === 'cancelled' ||
     visible.has(release.failedService);
   const showsSource = withSource === true && canReadSource(view, caller, release);
+  const rolledBack = isNewest ? rolledBackServices(view, release) : [];
   return {
     source: showsSource ? sourceOf(view, release) : undefined,
     isSourceWithheld: withSource === true && !showsSource && release.sourceId !== '',
@@ -89,6 +91,11 @@ export function statusOf(
     modified: isNewest
       ? modifiedServices(view, release).filter((name) => visible.has(name) || isReadable(name))
       : [],
+    rolledBack: rolledBack.filter((name) => visible.has(name)),
+    revertedTo:
+      rolledBack.length > 0
+        ? revertedRelease(view, storedReleases(view, release.stack))?.number
+        : undefined,
     specs: Object.fromEntries(specs),
     transfers: isComplete ? transfersOf(view, release) : [],
     waiting: (copying.length > 0 ? copying : waiting)

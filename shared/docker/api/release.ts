@@ -50,6 +50,10 @@ export type ReleaseJson = Readonly<{
   Transfers?: readonly ReleaseTransferJson[];
   /** The services that were changed, removed or added after the release. It is empty except for the newest release. */
   Modified: readonly string[];
+  /** The services that have returned to their specs from before the release, if it is the newest and has not succeeded. */
+  RolledBack?: readonly string[];
+  /** The number of the last successful release, if the rollbacks of its services have returned the whole stack to it. */
+  RevertedTo?: Integer;
   /** The services that a release in progress waits for. `NoticeKind` is `failure` or `advice`, and absent for a wait. */
   Waiting: readonly Readonly<{ Name: string; Text: string; Notice: string; NoticeKind?: string }>[];
   /** The dependencies between the services. Present if the source was requested and the release has any. */

@@ -22,6 +22,7 @@ import type { PreparedEdit } from './prepare-edit.ts';
 type Submission = Pick<
   PreparedEdit,
   | 'stack'
+  | 'afterRelease'
   | 'steps'
   | 'services'
   | 'needs'
@@ -127,5 +128,5 @@ export async function applyEdit(
   if (changes[0] !== undefined) onStep(changes[0]);
 
   const request = { steps, services, needs, source, ...fieldsOf(edit, choices) };
-  return (await submitRelease(api, stack, request)).Release;
+  return (await submitRelease(api, stack, { ...request, afterRelease: edit.afterRelease })).Release;
 }

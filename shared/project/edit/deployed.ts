@@ -2,6 +2,7 @@
 
 import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
 import type { NetworkJson, VolumeJson } from '../../docker/api/engine.ts';
+import type { GitSourceJson } from '../../docker/api/git.ts';
 import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { FileJson } from '../../docker/api/swarm.ts';
@@ -12,50 +13,61 @@ import { writeStack } from '../compose/write-stack.ts';
 import { liveSpecs } from '../preview/io/rollback.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { clusterFeatures } from '../steps/check-steps.ts';
-import { stackPath } from '../steps/release.ts';
+import { followedBranch, stackPath } from '../steps/release.ts';
 import { clusterVolumesIn } from '../steps/volume-steps.ts';
 import { type Source, sourceWith } from './source.ts';
 
 export type Deployed = Readonly<{
   stack: string;
   features: ReadonlySet<string>;
-  /** The newest release, with its specs. */
+  newest: ReleaseJson | undefined;
+  /** The release that the stack runs, with its specs. It is the newest one, unless its services have rolled back. */
   release: ReleaseJson | undefined;
   live: readonly ServiceSpecJson[];
-  /** The files of the newest release, if they still describe the stack. */
+  /** The files of `release`, if they still describe the stack. */
   stored: Source | undefined;
   /** The names of the networks by their IDs. */
   networks: ReadonlyMap<string, string>;
   files: Readonly<Record<'secret' | 'config', readonly FileJson[]>>;
   volumes: readonly ClusterVolumeBody[];
+  /** The branch that the stack follows. */
+  git: GitSourceJson | undefined;
 }>;
 
 export async function readDeployed(api: ClusterApi, stack: string): Promise<Deployed> {
   const features = await clusterFeatures(api);
-  const [release, live, networks, secret, config, { Volumes }] = await Promise.all([
-    features.has('stack-releases') ? newestRelease(api, stack) : undefined,
-    liveSpecs(api, stack),
-    api.get<NetworkJson[]>('/networks'),
-    api.get<FileJson[]>('/secrets'),
-    api.get<FileJson[]>('/configs'),
-    api.get<{ Volumes: VolumeJson[] }>('/volumes'),
-  ]);
+  const [[newest, release] = [], live, networks, secret, config, { Volumes }, git] =
+    await Promise.all([
+      features.has('stack-releases') ? readReleases(api, stack) : undefined,
+      liveSpecs(api, stack),
+      api.get<NetworkJson[]>('/networks'),
+      api.get<FileJson[]>('/secrets'),
+      api.get<FileJson[]>('/configs'),
+      api.get<{ Volumes: VolumeJson[] }>('/volumes'),
+      features.has('git-sources') ? followedBranch(api, stack) : undefined,
+    ]);
   return {
     stack,
     features,
+    newest,
     release,
     live,
     stored: release && !isReplaced(release, live) ? release.Source : undefined,
     networks: new Map(networks.map(({ Id, Name }) => [Id, Name])),
     files: { secret, config },
     volumes: clusterVolumesIn(Volumes),
+    git,
   };
 }
 
-async function newestRelease(api: ClusterApi, stack: string): Promise<ReleaseJson | undefined> {
+/** Returns the newest release and the one that the stack runs, or nothing if the stack has no releases. */
+async function readReleases(api: ClusterApi, stack: string): Promise<ReleaseJson[]> {
   const path = `${stackPath(stack)}/releases`;
   const [newest] = await api.get<ReleaseJson[]>(path);
-  return newest && api.get(`${path}/${newest.Number}?specs=1&source=1`);
+  if (newest === undefined) return [];
+  const number = newest.RevertedTo ?? newest.Number;
+  const release = await api.get<ReleaseJson>(`${path}/${number}?specs=1&source=1`);
+  return [newest, { ...release, Modified: newest.Modified }];
 }
 
 /** Reports whether `docker stack deploy` has applied other files since a release, which removes the label of the meaning. */
@@ -76,7 +88,7 @@ const CONDITIONS: Readonly<Record<string, string>> = {
   completed: 'service_completed_successfully',
 };
 
-/** Returns a source that describes the running services, with the dependencies of the newest release. */
+/** Returns a source that describes the running services, with the dependencies of their release. */
 export function generatedSource({ stack, live, networks, volumes, release }: Deployed): Source {
   const file = writeStack(live, stack, (id) => networks.get(id) ?? id, volumes);
   const services = isTree(file.services) ? file.services : {};

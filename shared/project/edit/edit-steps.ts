@@ -51,7 +51,9 @@ export function serviceSteps(
   const existing = new Set(networks.values());
   const wanted = withNetworkIds(after, ids);
   const edited = stepsBetween(before && withNetworkIds(before, ids), wanted, existing, mergedEdit);
+  // A version from which a service has rolled back is deployed again only with an edit of that service.
   const unedited = pending
+    .filter(({ Name }) => !deployed.release?.RolledBack?.includes(Name))
     .filter(({ Name }) => wanted.services.some((spec) => spec.Name === Name))
     .filter(
       ({ Name }) => !edited.some(({ kind, name }) => name === Name && kind !== 'create-network'),

@@ -58,6 +58,8 @@ export type Hashes = Pick<BindFiles, 'pack'> & Readonly<{ contentVersion: Conten
 
 export type PreparedEdit = Readonly<{
   stack: string;
+  /** The number of the newest release when the edit was prepared, or 0. */
+  afterRelease?: number;
   steps: readonly Step[];
   /** The services that must be ready. */
   services: readonly string[];
@@ -209,6 +211,7 @@ export class EditPreparer {
       lines(after).filter((line) => !(before ? lines(before) : []).includes(line));
     const edit: PreparedEdit = {
       stack,
+      afterRelease: this.#deployed.newest?.Number ?? 0,
       steps: [
         ...files.steps,
         ...shipmentCreations(stack, after.storage.shipments, objects.secret).filter(({ name }) =>
@@ -261,7 +264,10 @@ export class EditPreparer {
 
   #clusterNotes(project: Project, needs: readonly Need[]): string[] {
     const { stack, features, release } = this.#deployed;
-    const pending = this.#pending.map(({ Name }) => Name).join(', ');
+    const rolledBack = release?.RolledBack ?? [];
+    const pending = this.#pending
+      .flatMap(({ Name }) => (rolledBack.includes(Name) ? [] : Name))
+      .join(', ');
     const built = keptBuilds(project, stack, this.#specs)
       .builds.map(({ service }) => service)
       .join(', ');

@@ -1,5 +1,6 @@
 // Submits the steps of a deployment as a release, and compares releases.
 
+import type { GitSourceJson } from '../../docker/api/git.ts';
 import type {
   CreatedReleaseJson,
   PlanFactsJson,
@@ -29,6 +30,10 @@ export type ReleaseRequest = Readonly<{
   conversions?: readonly VolumeContentJson[];
   /** The cluster must have the feature `release-verdicts`, unless the list is empty. */
   skipped?: readonly SkippedInput[];
+  /** The number of the release that the steps were computed from, or 0. The managers refuse the request after a later one. */
+  afterRelease?: number | undefined;
+  /** Whether the steps remove all services other than `services`. The managers refuse the request if another one exists. */
+  prunes?: boolean | undefined;
   note?: string | undefined;
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
@@ -73,6 +78,14 @@ const MAX_LISTED_SERVICES = 3;
 
 export const stackPath = (stack: string): string => `/stacks/${encodeURIComponent(stack)}`;
 
+/** Returns the Git branch that a stack follows. The cluster must have the feature `git-sources`. */
+export async function followedBranch(
+  api: Pick<ClusterApi, 'get'>,
+  stack: string,
+): Promise<GitSourceJson | undefined> {
+  return (await api.get<GitSourceJson[]>('/git')).find(({ Stack }) => Stack === stack);
+}
+
 export function changesService({ kind }: Step): boolean {
   return kind === 'create' || kind === 'update' || kind === 'remove';
 }
@@ -83,7 +96,13 @@ export async function submitRelease(
   stack: string,
   request: ReleaseRequest,
 ): Promise<CreatedReleaseJson> {
-  return api.post(`${stackPath(stack)}/releases`, await bodyOf(api, request));
+  const { afterRelease, prunes } = request;
+  const query = new URLSearchParams({
+    ...(afterRelease !== undefined && { after: String(afterRelease) }),
+    ...(prunes && { prune: '1' }),
+  });
+  const path = `${stackPath(stack)}/releases${query.size > 0 ? `?${query}` : ''}`;
+  return api.post(path, await bodyOf(api, request));
 }
 
 /**

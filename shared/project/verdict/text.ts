@@ -39,7 +39,8 @@ export function stateText({
   State,
   Modified,
   Verdict,
-}: Pick<ReleaseJson, 'State' | 'Modified' | 'Verdict'>): string {
+  RevertedTo,
+}: Pick<ReleaseJson, 'State' | 'Modified' | 'Verdict' | 'RevertedTo'>): string {
   const warnings = State === 'deployed' ? warningsIn(Verdict) : [];
   const has = (result: Result) => warnings.some(({ Result }) => Result === result);
   return [
@@ -47,6 +48,7 @@ export function stateText({
     (has('not-applied') || has('held')) && 'partly applied',
     has('failed') && 'address failed',
     has('unchecked') && 'not fully checked',
+    RevertedTo !== undefined && `back at release ${RevertedTo}`,
     Modified.length > 0 && 'modified',
   ]
     .filter(Boolean)

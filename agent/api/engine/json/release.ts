@@ -236,6 +236,8 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
       })),
     }),
     Modified: modified,
+    ...(status.rolledBack.length > 0 && { RolledBack: status.rolledBack }),
+    ...(status.revertedTo !== undefined && { RevertedTo: status.revertedTo }),
     Waiting: waiting.map(({ name, text, notice, noticeKind }) => ({
       Name: name,
       Text: text,

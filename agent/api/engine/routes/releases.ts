@@ -62,12 +62,13 @@ async function inspect(deps: Deps, call: Call): Promise<Reply> {
 
 async function deploy(deps: Deps, call: Call): Promise<Reply> {
   const body = deploymentBody.decode(await call.json(), '');
+  const preconditions = preconditionsOf(call);
   const changes: ServiceChange[] = [];
   const warnings = new Set<string>();
   const hostNames: string[] = [];
   for (const given of body.changes)
     changes.push(await changeOf(deps, call, given, warnings, hostNames));
-  const plan = { $case: 'deployment', value: { ...body, changes } } as const;
+  const plan = { $case: 'deployment', value: { ...body, ...preconditions, changes } } as const;
   const request = {
     ...commonOf(call, body),
     plan,
@@ -83,6 +84,17 @@ async function deploy(deps: Deps, call: Call): Promise<Reply> {
     ...(await dnsWarnings(deps, hostNames, call)),
   ];
   return created({ ...(release && { Release: releaseJson(release) }), Warnings });
+}
+
+/** The preconditions are query parameters, because a daemon of 0.7.0 rejects a body with unknown fields. */
+function preconditionsOf({ query }: Call) {
+  const after = query.get('after');
+  if (after !== null && !/^\d{1,15}$/.test(after))
+    throw new HttpError(400, `invalid parameter after "${after}": expected a release number or 0`);
+  return {
+    afterRelease: after === null ? undefined : Number(after),
+    prunes: isTrue(query.get('prune')),
+  };
 }
 
 /** Returns the digests of a deployment's images. The client also builds those of the services that it only watches. */

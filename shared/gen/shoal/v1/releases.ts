@@ -88,6 +88,15 @@ export interface Deployment {
   conversions: VolumeConversion[];
   /** The inputs that the client has held back on purpose, or could not check. Their severity is ignored. */
   skipped: InputResult[];
+  /**
+   * The number of the newest release that the changes were computed from, or 0 if there was none. If present, the
+   * deployment is refused unless that release is still the newest.
+   */
+  afterRelease?:
+    | number
+    | undefined;
+  /** If true, the deployment is refused if the stack has a service that is neither changed nor watched. */
+  prunes?: boolean | undefined;
 }
 
 export interface ServicePath {
@@ -206,6 +215,10 @@ export interface ReleaseStatus {
   isSourceWithheld: boolean;
   /** Empty unless the caller can read all services. */
   transfers: ReleaseTransfer[];
+  /** The services that have returned to their specs from before the release, if it is the newest and has not succeeded. */
+  rolledBack: string[];
+  /** The number of the last successful release, if those rollbacks have returned the whole stack to it. */
+  revertedTo?: number | undefined;
 }
 
 export interface ReleaseStatus_SpecsEntry {
@@ -825,6 +838,8 @@ function createBaseDeployment(): Deployment {
     anonymousVolumes: [],
     conversions: [],
     skipped: [],
+    afterRelease: undefined,
+    prunes: undefined,
   };
 }
 
@@ -868,6 +883,12 @@ export const Deployment: MessageFns<Deployment> = {
     }
     for (const v of message.skipped) {
       InputResult.encode(v!, writer.uint32(242).fork()).join();
+    }
+    if (message.afterRelease !== undefined) {
+      writer.uint32(320).int64(message.afterRelease);
+    }
+    if (message.prunes !== undefined) {
+      writer.uint32(328).bool(message.prunes);
     }
     return writer;
   },
@@ -989,6 +1010,22 @@ export const Deployment: MessageFns<Deployment> = {
             message.skipped.push(InputResult.decode(reader, reader.uint32()));
             continue;
           }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.afterRelease = longToNumber(reader.int64());
+            continue;
+          }
+          case 41: {
+            if (tag !== 328) {
+              break;
+            }
+
+            message.prunes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1021,6 +1058,8 @@ export const Deployment: MessageFns<Deployment> = {
     message.anonymousVolumes = object.anonymousVolumes?.map((e) => ServicePath.fromPartial(e)) || [];
     message.conversions = object.conversions?.map((e) => VolumeConversion.fromPartial(e)) || [];
     message.skipped = object.skipped?.map((e) => InputResult.fromPartial(e)) || [];
+    message.afterRelease = object.afterRelease ?? undefined;
+    message.prunes = object.prunes ?? undefined;
     return message;
   },
 };
@@ -1969,6 +2008,8 @@ function createBaseReleaseStatus(): ReleaseStatus {
     source: undefined,
     isSourceWithheld: false,
     transfers: [],
+    rolledBack: [],
+    revertedTo: undefined,
   };
 }
 
@@ -1994,6 +2035,12 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
     }
     for (const v of message.transfers) {
       ReleaseTransfer.encode(v!, writer.uint32(170).fork()).join();
+    }
+    for (const v of message.rolledBack) {
+      writer.uint32(242).string(v!);
+    }
+    if (message.revertedTo !== undefined) {
+      writer.uint32(248).int64(message.revertedTo);
     }
     return writer;
   },
@@ -2070,6 +2117,22 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
             message.transfers.push(ReleaseTransfer.decode(reader, reader.uint32()));
             continue;
           }
+          case 30: {
+            if (tag !== 242) {
+              break;
+            }
+
+            message.rolledBack.push(reader.string());
+            continue;
+          }
+          case 31: {
+            if (tag !== 248) {
+              break;
+            }
+
+            message.revertedTo = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2106,6 +2169,8 @@ export const ReleaseStatus: MessageFns<ReleaseStatus> = {
       : undefined;
     message.isSourceWithheld = object.isSourceWithheld ?? false;
     message.transfers = object.transfers?.map((e) => ReleaseTransfer.fromPartial(e)) || [];
+    message.rolledBack = object.rolledBack?.map((e) => e) || [];
+    message.revertedTo = object.revertedTo ?? undefined;
     return message;
   },
 };

@@ -1,4 +1,5 @@
 // Tests releases through their API, with the real runner and control plane on fake hosts.
+
 import anyTest, { type TestFn } from 'ava';
 import { interruptReleases } from '../../../../manager/model/services/releases.ts';
 import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
@@ -12,6 +13,7 @@ import {
   StoreObject,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CreateReleaseRequest, type Deployment } from '../../../../shared/gen/shoal/v1/releases.ts';
 import {
   SHIPPED_LABEL,
   STACK_LABEL,
@@ -86,11 +88,11 @@ test('a failure stops the later services, and the default rollback skips the fai
   t.like(failed, { state: 'failed', failedService: 'shop_db' });
   t.deepEqual(world.images(), { db: 'bad', web: 'web:2' });
   t.regex(
-    releaseFailed(world.history()).cause ?? '',
+    releaseFailed(world.store, world.history()).cause ?? '',
     /^release 3 failed: shop_db: the update is paused/,
   );
   t.like(await world.rollBack(), { number: 4, rollbackTo: 2, state: 'deployed' });
-  t.deepEqual(releaseFailed(world.history()), {});
+  t.deepEqual(releaseFailed(world.store, world.history()), {});
   t.like(await world.rollBack(), { rollbackTo: 1 });
   t.deepEqual(world.images(), { db: 'db:1', web: 'web:1' });
   await t.throwsAsync(world.rollBack(9), { message: /release 9 is not in the history/ });
@@ -101,7 +103,10 @@ test('an atomic first release removes its services, and keeps its history and it
   await world.deploy([web(1), spec('migrate', 'bad-job')], { atomic: true });
   await world.cluster.run(500);
   t.deepEqual([world.images(), world.summary()], [{}, ['1 deploy failed', '2 undo deployed']]);
-  t.regex(releaseFailed(world.history()).cause ?? '', /^release 1 failed and is rolled back: /);
+  t.regex(
+    releaseFailed(world.store, world.history()).cause ?? '',
+    /^release 1 failed and is rolled back: /,
+  );
 });
 
 test('deploying the earlier files after an undo ends the problem of the failed release', async (t) => {
@@ -109,7 +114,7 @@ test('deploying the earlier files after an undo ends the problem of the failed r
   await world.deploy([web(1)]);
   await world.deploy([spec('web', 'bad:2')], { atomic: true });
   t.like(await world.deploy([web(1)]), { number: 4, state: 'deployed' });
-  t.deepEqual(releaseFailed(world.history()), {});
+  t.deepEqual(releaseFailed(world.store, world.history()), {});
   t.is(await world.submit([web(1)]), undefined);
 });
 
@@ -708,4 +713,25 @@ test('a restore ends a release in progress without continuing or undoing it', as
     [{ db: 'db:2', web: 'web:1' }, '2 deploy failed'],
   );
   t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+});
+
+test('a deployment is refused if its stack has got a release or a service that it does not expect', async (t) => {
+  const world = t.context;
+  await world.deploy([web(1), spec('db', 'db:1')]);
+  const submit = (more: Partial<Deployment>) =>
+    world.api().create(
+      CreateReleaseRequest.fromPartial({
+        stack: STACK,
+        timeoutMs: HOUR_MS,
+        plan: {
+          $case: 'deployment',
+          value: { changes: [{ action: 'update', name: 'shop_web', spec: web(2) }], ...more },
+        },
+      }),
+    );
+  await t.throwsAsync(submit({ afterRelease: 0 }), { message: /got release 1 in the meantime/ });
+  await t.throwsAsync(submit({ prunes: true }), { message: /shop_db was created in the meantime/ });
+  t.like(await submit({ afterRelease: 1, prunes: true, watched: ['shop_db'] }), {
+    release: { release: { number: 2 } },
+  });
 });

@@ -8,6 +8,7 @@ import { readProject } from '../../../../cli/project/io/read-project.ts';
 import { resolveProject } from '../../../../cli/stack/load/load.ts';
 import { type StackChange, stackChange } from '../../../../cli/stack/plan/change.ts';
 import { checkChange } from '../../../../cli/stack/plan/check.ts';
+import { releaseFailed } from '../../../../manager/problems/services.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
 import { applyEdit, reviewEdit } from '../../../../shared/project/edit/apply-edit.ts';
@@ -23,6 +24,7 @@ import {
   replacing,
   untilReleased,
 } from '../../../support/stack-edit.ts';
+import { until } from '../../../support/until.ts';
 
 let host: EngineHost;
 let engine: Engine;
@@ -441,3 +443,71 @@ volumes: {rows: {}}`;
   }));
   t.is(await errorsOf('A: one', 'A: two'), '');
 });
+
+test.serial(
+  'an edit is refused if another deployment has started since it was prepared',
+  async (t) => {
+    await editStack(engine, 'race', () => sourceWith(ORDERED));
+    const { edit } = await prepareEdit(engine, 'race', replacing('web:1', 'web:2'));
+    await editStack(engine, 'race', replacing('db:1', 'db:2'));
+    if (edit === undefined) return t.fail();
+    await t.throwsAsync(applyEdit(engine, edit), { message: /got release 2 in the meantime/ });
+    t.regex((await readDeployed(engine, 'race')).stored?.Files['compose.yaml'] ?? '', /db:2/);
+  },
+);
+
+const ROLLING = `services:
+  db: {image: "db:1", ${FAST}}
+  web: {image: "web:1", depends_on: [db], ${FAST.replace('{monitor', '{failure_action: rollback, monitor')}}`;
+
+const untilRolledBack = (service: string) =>
+  until('the rollback', async () => {
+    const { UpdateStatus } = await engine.get<ServiceJson>(`/services/${service}`);
+    return UpdateStatus?.State === 'rollback_completed';
+  });
+const failureOf = (stack: string) =>
+  releaseFailed(host.store, host.store.byKey('release', 'stack', stack)).cause;
+
+test.serial(
+  'after the rollback of a service, an edit starts from the files that the stack runs',
+  async (t) => {
+    await editStack(engine, 'back', () => sourceWith(ROLLING));
+    await editStack(engine, 'back', replacing('web:1', 'missing'));
+    await untilRolledBack('back_web');
+    t.regex(failureOf('back') ?? '', /^release 2 failed and is rolled back: /);
+    const { newest, stored } = await readDeployed(engine, 'back');
+    t.like(newest, { Number: 2, RolledBack: ['back_web'], RevertedTo: 1 });
+    t.is(stored?.Files['compose.yaml'], ROLLING);
+    const { steps } = await editStack(engine, 'back', replacing('db:1', 'db:2'));
+    t.deepEqual([steps.map(({ name }) => name), failureOf('back')], [['back_db'], undefined]);
+  },
+);
+
+test.serial(
+  'an edit of another service does not deploy a version that was rolled back',
+  async (t) => {
+    await editStack(engine, 'mixed', () => sourceWith(ROLLING));
+    await editStack(engine, 'mixed', (source) =>
+      replacing('web:1', 'missing')(replacing('db:1', 'db:2')(source)),
+    );
+    await untilRolledBack('mixed_web');
+    t.is((await readDeployed(engine, 'mixed')).newest?.RevertedTo, undefined);
+    const { steps } = await editStack(engine, 'mixed', replacing('db:2', 'db:3'));
+    t.deepEqual(
+      steps.map(({ name }) => name),
+      ['mixed_db'],
+    );
+  },
+);
+
+test.serial(
+  'the manual rollback of the changed service ends the problem of a failed release',
+  async (t) => {
+    await editStack(engine, 'manual', () => sourceWith(ORDERED));
+    await editStack(engine, 'manual', replacing('web:1', 'missing'));
+    t.regex(failureOf('manual') ?? '', /^release 2 failed: /);
+    await changeObject(engine, '/services/manual_web', (spec) => spec, '&rollback=previous');
+    await untilRolledBack('manual_web');
+    t.is(failureOf('manual'), undefined);
+  },
+);
