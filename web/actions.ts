@@ -8,6 +8,8 @@ export type Action = Readonly<{
   effect: (count: number) => string;
   /** Risks beyond the effect, such as losing access. */
   warnings?: readonly string[];
+  /** Loads further effects, one line each. The action cannot be confirmed before they are shown. */
+  loadDetails?: () => Promise<readonly string[]>;
   button: string;
   /** Whether the action is irreversible. */
   isDanger?: boolean;

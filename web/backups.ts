@@ -1,12 +1,18 @@
+import { parseBackupName } from '../shared/backups/names.ts';
+import { localSeries } from '../shared/backups/series.ts';
 import { delayText } from '../shared/backups/status-lines.ts';
 import type { Level } from '../shared/dashboard/tasks.ts';
 import type { BackupJson } from '../shared/docker/api/backup.ts';
 import type {
   Omission,
   VolumeOverviewJson,
+  VolumeSeriesJson,
   VolumeUserJson,
 } from '../shared/docker/api/volume-overview.ts';
-import type { VolumeReplacementJson } from '../shared/docker/api/volume-replacement.ts';
+import type {
+  StoredBackupJson,
+  VolumeReplacementJson,
+} from '../shared/docker/api/volume-replacement.ts';
 import { volumeTexts } from '../shared/volumes/row-text.ts';
 import { sizeText } from './usage.ts';
 
@@ -24,7 +30,12 @@ export type BackupRow = Readonly<{
   target?: Restorable;
 }>;
 
-export type Restorable = Readonly<{ volume: string; nodeId: string | undefined }>;
+export type Restorable = Readonly<{
+  volume: string;
+  nodeId: string;
+  nodeName: string;
+  series: VolumeSeriesJson;
+}>;
 
 export type BackupResult = Readonly<{ isFailure: boolean; text: string }>;
 
@@ -42,7 +53,8 @@ export function backupRows(
   const servicesOf = (users: readonly VolumeUserJson[] = []) =>
     users.map(({ Service }) => Service).join(', ');
   const volumes = Volumes.map((row): BackupRow => {
-    const { Omitted, LastAtMs } = row.Backup ?? {};
+    const { Omitted, LastAtMs, Series: series } = row.Backup ?? {};
+    const [node] = row.Nodes;
     const state = Omitted ? `left out: ${OMISSIONS[Omitted] ?? Omitted}` : 'in the schedule';
     return {
       key: row.ID || `${row.Nodes[0]?.ID}/${row.Name}`,
@@ -53,8 +65,10 @@ export function backupRows(
       lastAtMs: LastAtMs,
       ...(row.ID === '' &&
         !row.External &&
-        (row.Copy ?? 'current') === 'current' && {
-          target: { volume: row.Name, nodeId: row.Nodes[0]?.ID },
+        (row.Copy ?? 'current') === 'current' &&
+        node &&
+        series && {
+          target: { volume: row.Name, nodeId: node.ID, nodeName: node.Hostname, series },
         }),
     };
   });
@@ -69,6 +83,17 @@ export function backupRows(
     }),
   );
   return [...volumes, ...paths];
+}
+
+/** Returns the backups that have a volume's data, including those from before a move. Other nodes can have volumes of its name. */
+export function ownBackups(
+  { volume, series }: Restorable,
+  stored: readonly StoredBackupJson[],
+): StoredBackupJson[] {
+  const named = stored.flatMap(({ Name }) => parseBackupName(Name) ?? []);
+  const { has } = localSeries(named[0]?.clusterId ?? '', volume, series, named);
+  const own = new Set(named.filter(has).map(({ name }) => name));
+  return stored.filter(({ Name }) => own.has(Name));
 }
 
 /** Returns the result of the request for a backup with this number, or undefined while the request is open. */

@@ -14,6 +14,7 @@ export type ObjectRow = Readonly<{
   level: Level;
   details: string;
   stack: string;
+  labels?: Readonly<Record<string, string>>;
   atMs: number | undefined;
   /** Whether the object is predefined and cannot be removed. */
   isFixed: boolean;
@@ -45,6 +46,7 @@ export function networkRows(networks: readonly NetworkJson[]): readonly ObjectRo
         level: 'ok',
         details: traits.join(' · '),
         stack: network.Labels?.[STACK_LABEL] ?? '',
+        labels: network.Labels ?? {},
         atMs: timeOf(network.Created),
         isFixed: PREDEFINED.has(network.Name),
       };
@@ -65,6 +67,7 @@ export function fileRows(
         level: 'ok',
         details: kind === 'secret' ? 'value hidden' : '',
         stack: Spec.Labels?.[STACK_LABEL] ?? '',
+        labels: Spec.Labels ?? {},
         atMs: timeOf(UpdatedAt ?? CreatedAt),
         isFixed: false,
       }),

@@ -7,11 +7,10 @@ import { command, type Flags, type Group, STALE } from '../command-line/command.
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { updateOnce } from '../follow/io/repeat.ts';
-import { printLine, printList } from '../output/io/output.ts';
+import { printLine, printList, warn } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
 import { waitForDrain, waitForMovedTasks } from '../service/io/wait-for-tasks.ts';
 import { waitForVolumes } from '../volume/io/follow-moves.ts';
-import { stayingLine } from '../volume/move-progress.ts';
 import { setup } from './host.ts';
 import { nodeAutoscale } from './node-autoscale.ts';
 import { nodeDf } from './node-df.ts';
@@ -105,7 +104,10 @@ const drain = command({
       change: (current) => ({ ...current.Spec, ...changes }),
     });
     const locations = await readLocations(engine, { node: ID });
-    const { drainLines } = await import('../provision/staying-data.ts');
+    const { drainLines, stayingLine, stopLines } = await import(
+      '../../shared/maintenance/drain-text.ts'
+    );
+    if (preview !== undefined) stopLines(preview).forEach(warn);
     const { Inventory = { Items: [] } } = preview?.Loss ?? {};
     for (const line of drainLines(Inventory, { hostname: name, locations })) printLine(line);
     const isEmpty = (volume: string) =>

@@ -68,22 +68,3 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
     ? undefined
     : `${subject} has the policy "${record.Policy}"`;
 }
-
-/** Returns a line for each item that a drain neither moves nor reports through one of the node's `locations`. */
-export function drainLines(
-  { Items, Unknown }: InventoryJson,
-  { hostname, locations }: Omit<RemovalFacts, 'isReplaceable'>,
-): string[] {
-  const lines = Items.map(itemOfJson).flatMap((item) => {
-    const { kind, name, role, container, nodeId } = item;
-    const isRecorded = locations.some(({ Volume, NodeID }) => Volume === name && NodeID === nodeId);
-    if (kind === 'replicated' || role === 'set-aside' || isRecorded) return [];
-    // A drain does not stop standalone containers.
-    if (kind === 'files') return container ? [] : `the ${itemText(item)} are deleted with its task`;
-    const isDeleted = kind === 'anonymous' && container === '' && role !== 'unused';
-    return `${itemText(item)} ${isDeleted ? 'is deleted with its task' : `stays on ${hostname}`}`;
-  });
-  return [...lines, ...(Unknown ? [`further data can stay on ${hostname}: ${Unknown}`] : [])].map(
-    printable,
-  );
-}

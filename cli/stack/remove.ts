@@ -4,6 +4,15 @@ import { messageOf } from '../../shared/errors.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { removeStack } from '../../shared/project/steps/apply.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
+import {
+  deletesValues,
+  deletionLines,
+  historyLines,
+  keptLines,
+  ownVolumes,
+  pendingText,
+  postponedLines,
+} from '../../shared/project/steps/removal-text.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { follow } from '../follow/io/follow.ts';
@@ -11,14 +20,6 @@ import { isOutage, repeat } from '../follow/io/repeat.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
 import { announceRemoval, confirmRemoval } from '../output/io/removal.ts';
 import { incompleteDataWarnings } from '../service/io/initializing-tasks.ts';
-import {
-  deletesValues,
-  deletionLines,
-  keptLines,
-  ownVolumes,
-  pendingText,
-  postponedLines,
-} from './removal-text.ts';
 
 export type DeletionOptions = Readonly<{ isConfirmed: boolean; timeoutMs: number }>;
 
@@ -35,9 +36,10 @@ export async function removeKeepingData(engine: Engine, stack: string): Promise<
       warnings.push(`cannot list the volumes that are kept: ${messageOf(error)}`);
     return undefined;
   });
+  const history = await historyLines(engine, stack);
   announceRemoval(engine, `stack ${stack}`);
   const isFound = await removeObjects(engine, stack);
-  if (data !== undefined) printLines(keptLines(stack, data));
+  printLines([...history, ...(data ? keptLines(stack, data) : [])]);
   if (!isFound) throw await notFound(engine, stack);
   warnings.forEach(warn);
 }
@@ -57,7 +59,7 @@ export async function removeWithData(
     if (!isFound && data.Volumes.length === 0 && !data.Values) throw await notFound(engine, stack);
     return printLines(deletionLines(stack, data));
   }
-  printLines(deletionLines(stack, data));
+  printLines([...deletionLines(stack, data), ...(await historyLines(engine, stack))]);
   await confirmRemoval(
     engine,
     `stack ${stack}${hasData ? ' and its data' : ''}`,

@@ -11,17 +11,6 @@ export function moveLine({ Volume, Move }: VolumeLocationJson): string | undefin
     : `stopping the tasks of volume ${Volume}, and copying its changes to ${Move.NodeName}`;
 }
 
-/** Returns why a drain leaves a volume on its node. */
-export function stayingLine(location: VolumeLocationJson, keepsVolumes: boolean): string {
-  const { Volume, NodeName, Services, Policy } = location;
-  const start = `volume ${Volume} stays on ${NodeName}`;
-  if (Services.length === 0) return `${start}, because no service uses it`;
-  if (location.PerNode && Policy !== 'require')
-    return `${start}, and the tasks of ${Services.join(', ')} continue on other nodes without its data`;
-  const cause = !keepsVolumes && Policy === 'require' ? ' (shoal.place-volume: require)' : '';
-  return `${start}${cause}, and these services wait until the node is active: ${Services.join(', ')}`;
-}
-
 /** Returns the warning for choosing the source of an earlier move as the current copy. */
 export function outdatedWarning(volume: string, node: string, movedTo: string): string {
   return `volume ${volume} on ${node} is outdated: it lacks the changes since its data moved to ${movedTo}`;

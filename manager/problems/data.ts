@@ -11,7 +11,7 @@ import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isTrusted, peerOf } from '../../shared/replication/record.ts';
 import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
-import { holdsNothing } from '../../shared/volumes/inventory.ts';
+import { holdsNothing } from '../../shared/volumes/holds-nothing.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';

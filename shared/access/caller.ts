@@ -1,3 +1,4 @@
+import type { CallerJson } from '../docker/api/caller.ts';
 import type { Role } from './roles.ts';
 import { type Scope, WHOLE_CLUSTER } from './scope.ts';
 
@@ -35,3 +36,25 @@ export const SOCKET_CALLER: Caller = {
   credentialId: '',
   from: '',
 };
+
+export function callerJson({ name, role, scope, mayUseHosts, way }: Caller): CallerJson {
+  return {
+    Name: name,
+    Role: role,
+    Scope: scope.map(({ prefixes, labels }) => ({ Prefixes: prefixes, Labels: labels })),
+    UseHosts: mayUseHosts,
+    Method: way,
+  };
+}
+
+export function callerOfJson({ Name, Role, Scope, UseHosts, Method }: CallerJson): Caller {
+  return {
+    name: Name,
+    role: Role,
+    scope: Scope.map(({ Prefixes, Labels }) => ({ prefixes: Prefixes, labels: Labels })),
+    mayUseHosts: UseHosts,
+    way: Method,
+    credentialId: '',
+    from: '',
+  };
+}

@@ -1,9 +1,17 @@
 // Decides which stored backups belong to the same data. Retention, `shoal backup ls` and recovery all use this rule.
 
 import type { VolumeRowJson, VolumeSeriesJson } from '../docker/api/volume-overview.ts';
-import type { VolumeLocation } from '../gen/shoal/v1/objects.ts';
 import { isAutoReplicated } from '../model/volume/auto-replication.ts';
 import { dataKeyOf, type NamedBackup, nodeKeyOf } from './names.ts';
+
+/** The fields of a volume's record. The dashboard imports this file, and the generated types need Node. */
+type VolumeLocation = Readonly<{
+  id: string;
+  nodeId: string;
+  left: readonly Readonly<{ nodeId: string }>[];
+  abandoned: readonly Readonly<{ nodeId: string; untilMs: number }>[];
+  wasReplicated?: boolean | undefined;
+}>;
 
 /** The backups of the cluster's state or of one volume. */
 export type Series = Readonly<{

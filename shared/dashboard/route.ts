@@ -25,9 +25,9 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     `services/${NAME}(/logs|/autoscale|/explain|/failures)?`,
     `(tasks|containers)/${NAME}/logs`,
     `containers/${NAME}/(written-files|hidden-files)`,
-    `nodes/${NAME}`,
+    `nodes/${NAME}(/drain)?`,
     `stacks/${NAME}/releases(/\\d+)?`,
-    `stacks/${NAME}/values`,
+    `stacks/${NAME}/(values|volumes)`,
     `exec/${NAME}/(json|ws)`,
     // Image names can contain slashes, ports and tags.
     'distribution/[\\w.:/@-]+/(json|volumes)',

@@ -16,7 +16,7 @@ import { isDataMount } from '../model/volume/classify.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
-import { holdsNothing } from './inventory.ts';
+import { holdsNothing } from './holds-nothing.ts';
 import type { NodeReport } from './node-report.ts';
 import type { VolumeObjects } from './overview.ts';
 import { isSuperseded } from './retired-copies.ts';

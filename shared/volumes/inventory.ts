@@ -1,8 +1,6 @@
 // The inventory of a node or a task, which `manager/safety/inventory.ts` derives. It lists only storage that holds data or can hold it.
 
 import type { InventoryItemJson } from '../docker/api/maintenance.ts';
-import type { Node } from '../gen/shoal/v1/objects.ts';
-import { isDown } from '../model/node/down.ts';
 
 export type InventoryItem = Readonly<{
   /** `anonymous` is an anonymous volume, `path` a host path, and `files` a directory outside a container's mounts. */
@@ -68,12 +66,4 @@ export function itemOfJson(json: InventoryItemJson): InventoryItem {
       isBackupCurrent: json.BackupIsCurrent,
     },
   };
-}
-
-/** Reports whether a node's last report shows that a volume or a host path is empty, or has only disposable files. */
-export function holdsNothing(node: Node | undefined, name: string): boolean {
-  const held = node?.description?.contents?.storage.find((one) => one.name === name);
-  // A node that is down can have received writes after its last report.
-  if (node === undefined || held === undefined || (held.isOpen && isDown(node))) return false;
-  return held.content === 'empty' || held.content === 'disposable';
 }

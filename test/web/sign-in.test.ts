@@ -2,10 +2,16 @@
 
 import anyTest, { type ExecutionContext, type TestFn } from 'ava';
 import type { Browser, Page } from 'playwright-core';
+import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
+import { Engine } from '../../cli/engine/io/engine.ts';
+import { withPinnedRoot } from '../../shared/access/api-token.ts';
+import { SOCKET_CALLER } from '../../shared/access/caller.ts';
 import { CreateUserRequest } from '../../shared/gen/shoal/v1/access.ts';
+import { rootDigest } from '../../shared/pki/io/x509.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { openHostDashboard } from '../support/dashboard.ts';
 import { EngineHost } from '../support/engine-host.ts';
+import { SERVER_ROOT } from '../support/server-root.ts';
 import { administerUsers } from '../support/user-administration.ts';
 import { bundlePage } from './bundled-page.ts';
 import { opened, row } from './jobs/job.ts';
@@ -218,3 +224,25 @@ test.serial('an admin manages users, tokens and secrets, and is warned of a lock
   await row(page, 'secrets', 'password').waitFor();
   t.is(Buffer.from(host.store.byName('secret', 'password')?.spec?.data ?? []).toString(), text);
 });
+
+test.serial(
+  "with a viewer's token, shoal dashboard shows that user, and why it lists no local volume",
+  async (t) => {
+    const { dashboard } = t.context;
+    const token = withPinnedRoot('shoal-token-id-secret', rootDigest(SERVER_ROOT.certificatePem));
+    const viewer = { name: 'vera', role: 'viewer', mayUseHosts: false, way: 'token' } as const;
+    dashboard.people.tokens.set(token, { ...SOCKET_CALLER, ...viewer });
+    process.env.SHOAL_TOKEN = token;
+    t.teardown(() => delete process.env.SHOAL_TOKEN);
+    const engine = new Engine(`https://127.0.0.1:${dashboard.port}`);
+    const server = await DashboardServer.open(engine, 0, (await bundlePage()).readFile);
+    t.teardown(() => server.close());
+    const page = await newPage(t);
+    await page.goto(server.url);
+    await page.getByText('viewer · host').waitFor();
+    t.true(await page.getByRole('button', { name: 'Deploy a stack' }).isDisabled());
+    await page.getByRole('link', { name: 'Volumes' }).click();
+    await page.getByText('Local volumes are not listed').waitFor();
+    await page.getByText('No cluster volumes.').waitFor();
+  },
+);

@@ -1,7 +1,11 @@
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
+import type { NodePreviewJson } from '../../shared/docker/api/maintenance.ts';
+import type { StackDataJson } from '../../shared/docker/api/stack-data.ts';
 import type { NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import type { StoredBackupJson } from '../../shared/docker/api/volume-replacement.ts';
+import { messageOf } from '../../shared/errors.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import {
   longRunning,
@@ -14,7 +18,7 @@ import type { Restorable } from '../backups.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
 import type { ObjectRow } from '../objects.ts';
 import type { StackRow } from '../stacks.ts';
-import { change, cluster, filtersQuery, get, post, remove } from './api.ts';
+import { change, cluster, filtersQuery, get, getSlow, post, remove } from './api.ts';
 
 export function scale({ id, name, stack, wanted }: ServiceRow, isScaled: boolean): Action {
   const byLoad = isScaled ? ' Autoscaling may change the replica count again.' : '';
@@ -95,7 +99,21 @@ export function drain({ id, name, tasks }: NodeRow): Action {
   return {
     title: `Drain ${name}`,
     effect: () =>
-      `Moves ${tasksText(tasks)} to other nodes. Until this node is activated, it receives no new tasks, and tasks that are constrained to it do not run.`,
+      `Moves the tasks of ${name} to other nodes, with their local volumes. It has ${tasksText(tasks)}, and receives no new ones until it is activated.`,
+    loadDetails: async () => {
+      const { drainForecast } = await import('../../shared/maintenance/drain-text.ts');
+      try {
+        const [preview, locations] = await Promise.all([
+          getSlow<NodePreviewJson>(`nodes/${id}/drain`),
+          getSlow<VolumeLocationJson[]>('cluster/volume-locations'),
+        ]);
+        return drainForecast(preview, locations).map(
+          (line) => `${line.charAt(0).toUpperCase()}${line.slice(1)}.`,
+        );
+      } catch (error) {
+        return [`Cannot determine which services stop and which data stays: ${messageOf(error)}`];
+      }
+    },
     button: 'Drain',
     run: () => setAvailability(id, 'drain'),
   };
@@ -171,7 +189,20 @@ export function removeStackAction({ name, services, running }: StackRow): Action
   return {
     title: `Remove ${name}`,
     effect: () =>
-      `Stops ${tasksText(running)} and removes ${services.length === 1 ? 'the service' : `all ${services.length} services`}, with the stack’s own networks, secrets and configs. Volumes are kept.`,
+      `Stops ${tasksText(running)} and removes ${services.length === 1 ? 'the service' : `all ${services.length} services`}, with the stack’s own networks, secrets and configs. Volumes are kept, and so are the secrets that a volume or a setting of the cluster uses.`,
+    loadDetails: async () => {
+      const { historyLines, keptLines } = await import(
+        '../../shared/project/steps/removal-text.ts'
+      );
+      const [history, kept] = await Promise.all([
+        historyLines(cluster, name),
+        getSlow<StackDataJson>(`stacks/${encodeURIComponent(name)}/volumes`).then(
+          (data) => keptLines(name, data),
+          (error: unknown) => [`Cannot list the volumes that are kept: ${messageOf(error)}`],
+        ),
+      ]);
+      return [...history, ...kept];
+    },
     button: 'Remove',
     isDanger: true,
     run: async () => {
@@ -201,14 +232,14 @@ export function backUpNow(
 
 /** `onStarted` receives the ID of the replacement. */
 export function restoreVolume(
-  { volume, nodeId }: Restorable,
-  { Name, Time }: StoredBackupJson,
+  { volume, nodeId, nodeName }: Restorable,
+  { Name, Time, Node }: StoredBackupJson,
   onStarted: (id: string) => void,
 ): Action {
   return {
-    title: `Restore ${volume}`,
+    title: `Restore ${volume} on ${nodeName}`,
     effect: () =>
-      `Stops the tasks that use ${volume}, and starts them with its content of ${Time.replace('.000', '')}. The present content is kept under another name.`,
+      `Stops the tasks that use ${volume} on ${nodeName}, and starts them with the backup of ${Time.replace('.000', '')}${Node && `, which was taken on ${Node}`}. The present content is kept under another name.`,
     button: 'Restore',
     isDanger: true,
     run: async () => {

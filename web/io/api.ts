@@ -34,7 +34,7 @@ export function get<T>(path: string, signal?: AbortSignal): Promise<T> {
 }
 
 /** Like `get`, for a route that waits for other nodes before its response starts. */
-export async function getSlow<T>(path: string, signal: AbortSignal): Promise<T> {
+export async function getSlow<T>(path: string, signal?: AbortSignal): Promise<T> {
   return (await call(API + path, { signal: withTimeout(signal) })).json() as Promise<T>;
 }
 

@@ -3,8 +3,8 @@
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { compareSpecs } from '../../shared/project/edit/io/compare-specs.ts';
 import { pauseNotices } from '../../shared/git/text.ts';
+import { compareSpecs } from '../../shared/project/edit/io/compare-specs.ts';
 import type { Finding } from '../../shared/project/plan/findings.ts';
 import {
   liveSpecs,

@@ -6,7 +6,7 @@ import { type Overview as Seen, watchCluster, watchEvents } from '../io/feeds.ts
 import { fetchSession as loadSession } from '../io/session.ts';
 import { confirmLeaving } from '../io/unsaved.ts';
 import { faultsOf } from '../model.ts';
-import { changeDeniedReason, type SessionInfo } from '../permissions.ts';
+import { type SessionInfo, serviceDeniedReason, unlabelledDeniedReason } from '../permissions.ts';
 import { hashOf, type PageName, parseRoute, type Route } from '../route.ts';
 import { stacksOf } from '../stacks.ts';
 import { Container } from './container.ts';
@@ -121,17 +121,13 @@ export function App() {
 
 function CreateButtons({ shared }: Readonly<{ shared: ViewContext }>) {
   const { session, navigate } = shared;
-  // If the user is restricted to certain name prefixes, check the create permission with a service name that has such a
-  // prefix.
-  const [limit] = session.caller.scope;
-  const name = limit?.prefixes[0] ?? '';
-  const deniedReason = changeDeniedReason(session.caller, 'service', { name });
+  const deniedReason = serviceDeniedReason(session.caller, '');
   return h(
     'div',
     { class: 'creators' },
     h(ActionButton, {
       label: 'New service',
-      deniedReason,
+      deniedReason: unlabelledDeniedReason(session.caller),
       onClick: () => navigate({ kind: 'new-service', id: 'new' }),
     }),
     h(ActionButton, {

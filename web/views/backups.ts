@@ -181,7 +181,7 @@ function VolumeBackups({ query, isReliable, seesAll, confirm, finishedRun }: Vol
       items: rows,
       rowHeight: 52,
       keyOf: ({ key }) => key,
-      empty: last ? emptyText(query, 'No volumes.') : '',
+      empty: last ? emptyText(query, last.OmitsLocal ? 'No cluster volumes.' : 'No volumes.') : '',
       draw: ({ level, name, details, state, lastAtMs, target }) =>
         h(
           'div',

@@ -72,15 +72,29 @@ async function planViewOf({ loadPlan, stack }: Action) {
   };
 }
 
+/** Lists the further effects of an action. An indented line belongs to the line before it. */
+function Details({ lines }: Readonly<{ lines: readonly string[] | undefined }>) {
+  if (lines === undefined) return h('p', { class: 'quiet' }, 'Checking…');
+  if (lines.length === 0) return null;
+  return h(
+    'ul',
+    { class: 'effects', 'aria-label': 'effects' },
+    lines.map((line) => h('li', { class: line.startsWith(' ') ? 'nested' : '' }, line)),
+  );
+}
+
 export function Confirm({ action, close }: Readonly<{ action: Action; close: () => void }>) {
   const [count, setCount] = useState(action.count ?? 0);
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const isValid = Number.isInteger(count) && count >= 0;
   const loaded = useLoaded(() => planViewOf(action));
-  const canRun =
-    isValid && !isBusy && (action.loadPlan === undefined || loaded.value !== undefined);
-  const failure = problem || loaded.problem;
+  const details = useLoaded(async () => (await action.loadDetails?.()) ?? []);
+  const isLoaded =
+    (action.loadPlan === undefined || loaded.value !== undefined) &&
+    (action.loadDetails === undefined || details.value !== undefined);
+  const canRun = isValid && !isBusy && isLoaded;
+  const failure = problem || loaded.problem || details.problem;
   const submit = async (event: Event) => {
     event.preventDefault();
     if (!canRun || loaded.value?.confirm(count) === false) return;
@@ -121,6 +135,7 @@ export function Confirm({ action, close }: Readonly<{ action: Action; close: () 
         ),
       h('p', null, isValid ? action.effect(count) : 'Enter a whole number of 0 or more.'),
       h(Warnings, { warnings: action.warnings ?? [] }),
+      action.loadDetails && !details.problem && h(Details, { lines: details.value }),
       isValid && loaded.value?.draw(count),
       failure && h('p', { class: 'problem', role: 'alert' }, failure),
       h(

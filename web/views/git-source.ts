@@ -5,7 +5,7 @@ import { commitName, reviewLines, shortCommit, sourceSummary } from '../../share
 import { stackPath } from '../../shared/project/steps/release.ts';
 import { sourceLevel } from '../git.ts';
 import { cluster } from '../io/api.ts';
-import { changeDeniedReason } from '../permissions.ts';
+import { stackDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { checkField, Form } from './form.ts';
 import { ActionButton, ageText, type ViewContext } from './parts.ts';
@@ -41,7 +41,7 @@ export function GitSource({ stack, shared: { session, confirm }, tab, show, clos
   if (source === undefined)
     return h(Details, { ...frame, level: 'off', facts: [], problem: polled.problem, tabs: [] });
   const { Settings, Commit, Paused, AccessFailure, DeployedCommit, PublicKey } = source;
-  const deniedReason = changeDeniedReason(session.caller, 'service', { name: `${stack}_`, stack });
+  const deniedReason = stackDeniedReason(session.caller, stack);
   const button = (action: keyof typeof ACTIONS) => {
     const [label, effect] = ACTIONS[action];
     const isDanger = action === 'unfollow';

@@ -95,7 +95,11 @@ export function Navigation({ page, badges, session }: Props) {
             'p',
             null,
             h('strong', null, session.caller.name),
-            h('small', null, `${session.caller.role} · host ${session.host}`),
+            h(
+              'small',
+              null,
+              `${session.caller.name && `${session.caller.role} · `}host ${session.host}`,
+            ),
           ),
         h(
           'button',

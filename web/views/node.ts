@@ -32,7 +32,7 @@ export function Node({ node, shared, tab, show, close }: Props) {
   const { drainProgress } = node;
   const tasks = useTasks('node', id);
   const disks = useDisks(`node=${id}`)(id);
-  const deniedReason = changeDeniedReason(session.caller, 'node', node);
+  const deniedReason = changeDeniedReason(session.caller, 'node', { name });
   const own = new Set(tasks?.filter(({ isWanted }) => isWanted).map(({ serviceId }) => serviceId));
   const progress = nodeNotice(maintenance, id);
   // A service's reason can be about its task on another node, unless tasks have to leave this one.

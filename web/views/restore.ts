@@ -4,7 +4,7 @@ import type {
   VolumeReplacementJson,
 } from '../../shared/docker/api/volume-replacement.ts';
 import type { Action } from '../actions.ts';
-import { type Restorable, replacementNotice } from '../backups.ts';
+import { ownBackups, type Restorable, replacementNotice } from '../backups.ts';
 import { restoreVolume } from '../io/actions.ts';
 import { getSlow } from '../io/api.ts';
 import { Dialog } from './dialog.ts';
@@ -27,9 +27,9 @@ export function RestoreDialog({ target, confirm, onStarted, close }: Props) {
     getSlow<StoredBackupJson[]>(
       `cluster/backups?volume=${encodeURIComponent(target.volume)}`,
       new AbortController().signal,
-    ),
+    ).then((stored) => ownBackups(target, stored)),
   );
-  const title = `Backups of ${target.volume}`;
+  const title = `Backups of ${target.volume} on ${target.nodeName}`;
   const more = (backups?.length ?? 0) - MAX_ROWS;
   const draw = (backup: StoredBackupJson) =>
     h(

@@ -11,7 +11,7 @@ import { removeStackAction, restartStack } from '../io/actions.ts';
 import { cluster } from '../io/api.ts';
 import { watchValue } from '../io/feeds.ts';
 import type { ServiceRow } from '../model.ts';
-import { changeDeniedReason, serviceDeniedReason } from '../permissions.ts';
+import { allServicesDeniedReason, serviceDeniedReason } from '../permissions.ts';
 import { SCHEDULE_BACKUPS } from '../remedies.ts';
 import type { StackRow } from '../stacks.ts';
 import { Details } from './details.ts';
@@ -36,10 +36,7 @@ const StackRollback = lazy(async () => (await import('./rollback.ts')).StackRoll
 export function Stack({ stack, shared, tab, show, close }: Props) {
   const { session, confirm, navigate } = shared;
   const { name, services, running, wanted, level, reason } = stack;
-  const deniedReason = changeDeniedReason(session.caller, 'service', {
-    name: `${name}_`,
-    stack: name,
-  });
+  const deniedReason = allServicesDeniedReason(session.caller, name);
   const releases = useWatched<ReleaseJson[]>(`${stackPath(name)}/releases`);
   const [loss] =
     useWatched<ServerLossJson[]>(

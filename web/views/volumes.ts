@@ -16,6 +16,8 @@ import { emptyText } from './tables.ts';
 import { outdatedText, usePolled } from './use-polled.ts';
 
 const MAX_WARNINGS = 3;
+const OMITS_LOCAL =
+  'Local volumes are not listed, because that requires the hosts permission. “shoal node df” shows those in your scope.';
 const HEADINGS = ['Volume', 'Driver', 'Nodes', 'Size', 'Used', ''];
 const LEVELS: Readonly<Record<VolumeHealth, Level>> = {
   healthy: 'ok',
@@ -57,13 +59,14 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
       label: 'Remove…',
       deniedReason: changeDeniedReason(session.caller, 'volume', {
         name: row.Name,
-        stack: stackOf(row),
+        labels: row.Labels,
       }),
       onClick: () => confirm(removeVolume(row, listed?.NodeID ?? '')),
     });
   return h(
     Panel,
     { name: 'page', title: 'Volumes', ...(listed && { count: rows.length }) },
+    listed?.OmitsLocal && h('p', { class: 'problem notice', role: 'status' }, OMITS_LOCAL),
     waiting.map((text) => h('p', { key: text, class: 'problem notice' }, text)),
     problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
     rows.length > 0 && h(Headings, { kind: 'volume', texts: HEADINGS }),
@@ -72,7 +75,9 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
       items: rows,
       rowHeight: 52,
       keyOf: ({ ID, Name, Nodes }) => ID || `${Nodes[0]?.ID}/${Name}`,
-      empty: listed ? emptyText(query, 'No volumes.') : '',
+      empty: listed
+        ? emptyText(query, listed.OmitsLocal ? 'No cluster volumes.' : 'No volumes.')
+        : '',
       draw: (row) =>
         h(
           'div',

@@ -52,6 +52,7 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'DELETE /cluster/ingress/acme',
   'GET /cluster/ingress/certificates',
   'POST /cluster/ingress/certificates/{host}/renew',
+  'GET /caller',
   'GET /users',
   'POST /users/create',
   'POST /users/{name}/update',

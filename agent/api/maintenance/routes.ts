@@ -49,6 +49,9 @@ type Deps = Readonly<{
   nodeId: () => string;
 }>;
 
+/** How long the preview of a drain waits for the node's list of its data. */
+const INVENTORY_MS = 5_000;
+
 const specJson = via(
   exact<Omit<MaintenanceSpec, 'originNodeId'>>({
     kind: ['Kind', text],
@@ -89,6 +92,7 @@ export function maintenanceRoutes(deps: Deps): Route[] {
   return [
     ['GET /cluster/maintenance', (call) => inspect(deps, call)],
     ['POST /cluster/maintenance', (call) => change(deps, call)],
+    ['GET /nodes/{id}/drain', (call) => previewDrain(deps, call)],
     ['POST /cluster/packages/{digest}', (call) => upload(deps, call)],
   ];
 }
@@ -180,6 +184,15 @@ function inventoryJson(NodeID: string, { items, unknown }: NodeInventory): Inven
   return { Items, ...(unknown !== '' && { Unknown: unknown }) };
 }
 
+/** Serves the preview of a removal to the dashboard, whose allowlist excludes the route that also starts reboots. */
+async function previewDrain({ access }: Deps, call: Call): Promise<Reply> {
+  checkAdministrator(call);
+  const Plan = { Kind: 'removal', Nodes: [call.params.id], TimeoutMs: INVENTORY_MS };
+  const request = maintenanceChange.decode({ Action: 'preview', Plan }, '');
+  const { previews } = await access.control(call.caller).changeMaintenance(request, call.signal);
+  return json(previews.map(previewJson)[0]);
+}
+
 function previewJson(preview: NodePreview): NodePreviewJson {
   return {
     ID: preview.nodeId,
@@ -195,6 +208,12 @@ function previewJson(preview: NodePreview): NodePreviewJson {
           Inventory: inventoryJson(preview.nodeId, preview.loss.inventory),
         }),
       },
+    }),
+    ...(preview.stops.length > 0 && {
+      Stops: preview.stops.map(({ serviceName, cause }) => ({
+        Service: serviceName,
+        Cause: cause,
+      })),
     }),
     Interruptions: preview.interruptions.map((interruption) => ({
       Service: interruption.serviceName,

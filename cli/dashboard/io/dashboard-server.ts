@@ -2,11 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
+import { callerOfJson, SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { PAGE_HEADERS } from '../../../shared/dashboard/headers.ts';
 import { pageFile } from '../../../shared/dashboard/io/page-files.ts';
 import type { PageFile } from '../../../shared/dashboard/page-file.ts';
-import type { Engine } from '../../engine/io/engine.ts';
+import type { CallerJson } from '../../../shared/docker/api/caller.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import {
   authorizeRequest,
   cookieName,
@@ -93,13 +94,19 @@ export class DashboardServer {
     return authorizeRequest({ method, url, host, origin, site, cookie }, this.#access);
   }
 
-  /** Responds with the session's identity. The user has access to the daemon's socket, and so has all permissions. */
+  /** Responds with the identity that the daemon gives this client, which can use a token or a certificate. */
   async #sendSession(response: ServerResponse): Promise<void> {
-    const { Name: host } = await this.#engine.get<{ Name: string }>('/info');
+    const engine = this.#engine;
+    const [{ Name: host }, caller] = await Promise.all([
+      engine.get<{ Name: string }>('/info'),
+      engine.get<CallerJson>('/caller').then(callerOfJson, (error: unknown) => {
+        if (!isNotFound(error)) throw error;
+        // A daemon of 0.7.0 lacks the route. The page then shows no user, and disables no action.
+        return { ...SOCKET_CALLER, name: '' };
+      }),
+    ]);
     response.setHeader('content-type', 'application/json');
-    response.end(
-      JSON.stringify({ caller: SOCKET_CALLER, host, context: this.#engine.context, others: [] }),
-    );
+    response.end(JSON.stringify({ caller, host, context: engine.context, others: [] }));
   }
 
   /** Proxies a WebSocket connection. The daemon completes the handshake, and the bytes are piped in both directions. */

@@ -283,6 +283,12 @@ export const CLUSTER: Section = {
         object({ ID: string(), 'Previews?': array(NODE_PREVIEW, 'The result of `preview`.') }),
       ),
     },
+    'GET /nodes/{id}/drain': {
+      id: 'NodeDrainPreview',
+      summary: 'Preview the drain of a node',
+      role: 'admin',
+      responses: returns("The services that would stop, and the node's data.", NODE_PREVIEW),
+    },
     'POST /cluster/packages/{digest}': {
       id: 'MaintenancePackageUpload',
       summary: 'Upload a Debian package for an upgrade',

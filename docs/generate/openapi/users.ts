@@ -60,6 +60,12 @@ export const USERS: Section = {
     NewCredential: object({ ID: string(), Secret: string(), ExpiresAt: EXPIRES_AT }),
   },
   operations: {
+    'GET /caller': {
+      id: 'CallerInspect',
+      summary: 'Get your own name and permissions',
+      role: 'viewer',
+      responses: returns('The caller of this request.', ref('Caller')),
+    },
     'GET /users': {
       id: 'UserList',
       summary: 'List users',

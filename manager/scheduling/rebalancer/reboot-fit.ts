@@ -1,4 +1,5 @@
 // Chooses the tasks that a reboot or a drain moves. The check for the loss of a node decides whether they fit.
+import type { ServiceStop } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   type Node,
   NodeState,
@@ -7,9 +8,12 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { displayName } from '../../model/find.ts';
+import { placedLocations } from '../../model/volumes/locations/placed.ts';
+import { isActive, isPinned, nameOf, setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { restartsInPlace } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hypotheticalReplacement } from '../orchestrator/next-task.ts';
@@ -48,15 +52,43 @@ export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
   };
 }
 
-/** Returns a function that warns if the tasks that a node's drain moves are expected to exhaust the memory of another node. */
-export function drainCheck(view: ReadView, nowMs: number): (node: Node) => string | undefined {
+/** `warning` is set if the tasks that move are expected to exhaust the memory of another node. */
+type DrainFit = Readonly<{ warning: string | undefined; stops: ServiceStop[] }>;
+
+/** Returns a function that predicts the effects of a node's drain. */
+export function drainCheck(view: ReadView, nowMs: number): (node: Node) => DrainFit {
   let planning: Planning | undefined;
   return (node) => {
     planning ??= planningOf(view, nowMs);
     const groups = groupsOn(planning, node, (_, { slot }) => slot > 0);
     const fit = planning.check.fitOf(node, groups);
-    return fit ? warningOf(node, fit) : TOO_LARGE;
+    return { warning: fit ? warningOf(node, fit) : TOO_LARGE, stops: stopsOf(view, node, fit) };
   };
+}
+
+/** Returns the services whose tasks a drain stops without a replacement, sorted by name. */
+function stopsOf(view: ReadView, node: Node, fit: LossFit | undefined): ServiceStop[] {
+  const causeOf = (service: Service, task: Task) => {
+    if (task.slot === 0) return 'it is a global service';
+    const found = setOfTask(view, service, task);
+    const set = found && placedLocations(found).length > 0 ? found : undefined;
+    if (set?.policy === 'require') return 'its volumes must stay (shoal.place-volume: require)';
+    if (isPinned(view, set ?? { members: [{ service }] }, node.id))
+      return 'the cluster has no other node that its placement allows';
+    // A task with volumes keeps running until they have moved.
+    return set ? undefined : fit?.refusals.get(service.id);
+  };
+  const causes = new Map<string, string>();
+  for (const task of view.tasksOfNode(node.id)) {
+    const service = view.get('service', task.serviceId);
+    if (service === undefined || !isActive(task) || runsToCompletion(task) || isPreStart(task))
+      continue;
+    const cause = causeOf(service, task);
+    if (cause !== undefined) causes.set(nameOf(service), cause);
+  }
+  return Array.from(causes, ([serviceName, cause]) => ({ serviceName, cause })).sort((a, b) =>
+    a.serviceName < b.serviceName ? -1 : 1,
+  );
 }
 
 function planningOf(view: ReadView, nowMs: number): Planning {
@@ -109,13 +141,13 @@ function fitOf({ view, mirror, check }: Planning, node: Node, groups: readonly G
     },
   };
   const allUp = [...view.all('node')].filter(({ id }) => id !== node.id).map(recovered);
-  const isPinned = (group: Group) =>
+  const cannotMove = (group: Group) =>
     [group.tasks.slice(0, 1), group.tasks.map(unreserved)].some((tasks) =>
       relocate(ideal, allUp, [{ ...group, tasks }], mirror).decisions.some(
         ({ kind }) => kind === 'wait',
       ),
     );
-  const pinned = new Set(groups.filter(isPinned).map(({ serviceId }) => serviceId));
+  const pinned = new Set(groups.filter(cannotMove).map(({ serviceId }) => serviceId));
   const rest = check.fitOf(
     node,
     groups.filter(({ serviceId }) => !pinned.has(serviceId)),

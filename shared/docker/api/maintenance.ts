@@ -65,6 +65,8 @@ export type NodePreviewJson = Readonly<{
   Interruptions: readonly InterruptionJson[];
   /** Present in the preview of a removal, unless the leader runs 0.5.0 or earlier. */
   Loss?: NodeLossJson;
+  /** The services whose tasks a drain stops without a replacement. Present in the preview of a removal, if there are any. */
+  Stops?: readonly Readonly<{ Service: string; Cause: string }>[];
 }>;
 
 /** The tasks of one service that stop before a replacement runs. */

@@ -1,7 +1,8 @@
 import test from 'ava';
-import { drainLines, removalLoss } from '../../../cli/provision/staying-data.ts';
+import { removalLoss } from '../../../cli/provision/staying-data.ts';
 import type { InventoryItemJson } from '../../../shared/docker/api/maintenance.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
+import { drainLines } from '../../../shared/maintenance/drain-text.ts';
 
 const ITEM: InventoryItemJson = {
   Kind: 'volume',

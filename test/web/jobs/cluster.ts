@@ -1,6 +1,7 @@
 import type { Locator } from 'playwright-core';
 import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
+import { backupName, volumeStem } from '../../../shared/backups/names.ts';
 import type { NodeJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { MIB } from '../../../shared/docker/units.ts';
 import {
@@ -183,6 +184,38 @@ export const CLUSTER_JOBS: readonly Job[] = [
     },
   },
   {
+    title: "restore a volume from its own backups, and not from another node's",
+    async run({ t, host, engine, openOverview }) {
+      await engine.post('/volumes/create', { Name: 'uploads' });
+      const before = host.store.cluster();
+      t.teardown(() => changeCluster(host, ({ meta }) => ({ ...(before as Cluster), meta })));
+      const backupSchedule = BackupSchedule.fromPartial({ schedule: '@daily', target: '/mnt/b' });
+      await changeCluster(host, (cluster) => ({
+        ...cluster,
+        spec: cluster.spec && { ...cluster.spec, backupSchedule },
+      }));
+      const nodes = [
+        { ID: (await engine.get<NodeJson>('/nodes/h1')).ID, Hostname: 'h1' },
+        { ID: 'another', Hostname: 'h3' },
+      ];
+      const json = nodes.map(({ ID, Hostname }) => ({
+        Name: backupName(volumeStem('c', 'uploads', { ID, Hostname }), 0),
+        ...{ Volume: 'uploads', Node: Hostname, Time: new Date(0).toISOString() },
+      }));
+      const page = await openOverview();
+      await page.route('**/api/cluster/backups?*', (route) => route.fulfill({ json }));
+      await page.getByRole('link', { name: 'Backups' }).click();
+      await row(page, 'backups of volumes', 'uploads')
+        .filter({ hasText: 'h1' })
+        .getByRole('button', { name: 'Backups…' })
+        .click();
+      const backups = opened(page, 'Backups of uploads on h1').getByRole('listitem');
+      t.regex(await textOf(backups), /· h1/);
+      await backups.getByRole('button', { name: 'Restore…' }).click();
+      await opened(page, 'Restore uploads on h1').getByText('which was taken on h1').waitFor();
+    },
+  },
+  {
     title: 'drain a node, and see what the drain waits for',
     async run({ t, engine, openOverview }) {
       t.teardown(() =>
@@ -200,6 +233,7 @@ export const CLUSTER_JOBS: readonly Job[] = [
       await row(page, 'nodes', 'h2').click();
       await page.getByRole('button', { name: 'Drain…' }).click();
       const question = opened(page, 'Drain h2');
+      await question.getByText('Service pinned stops on h2, and no other node').waitFor();
       await question.getByRole('button', { name: 'Drain' }).click();
       await question.waitFor({ state: 'detached' });
       const { ID, Spec } = await engine.get<NodeJson>('/nodes/h2');

@@ -2,7 +2,8 @@ import { readDeployed } from '../../../shared/project/edit/deployed.ts';
 import { sourceWith } from '../../../shared/project/edit/source.ts';
 import { removeStack } from '../../../shared/project/steps/apply.ts';
 import { changeValues } from '../../../shared/project/values/stored.ts';
-import { editStack, FAST } from '../../support/stack-edit.ts';
+import { hashOf } from '../../../web/route.ts';
+import { editStack, FAST, replacing } from '../../support/stack-edit.ts';
 import { type Job, opened, row } from './job.ts';
 
 const FILE = `services:
@@ -68,6 +69,54 @@ export const EDITOR_JOBS: readonly Job[] = [
       t.deepEqual((await readDeployed(engine, 'wiki')).stored?.Files, { 'compose.yaml': FILE });
       await changeValues(engine, 'wiki', { Unset: ['TAG'] });
       await removeStack(engine, 'wiki');
+    },
+  },
+  {
+    title: 'see what the removal of a stack deletes and keeps',
+    async run({ t, host, engine, openOverview }) {
+      const file = `services: {db: {image: "db:1", environment: {KEY: $KEY}, volumes: [data:/data], ${FAST}}}\nvolumes: {data: {}}`;
+      await editStack(engine, 'notes', () => ({ ...sourceWith(file), Variables: { KEY: 'k' } }));
+      const page = await openOverview();
+      await page.getByRole('link', { name: 'Stacks' }).click();
+      await row(page, 'stacks', 'notes').click();
+      await page.getByRole('button', { name: 'Remove…' }).click();
+      const question = opened(page, 'Remove notes');
+      t.regex(
+        await question.getByLabel('effects').innerText(),
+        /\(1 release\) is deleted, with .* compose.yaml and the variables KEY .* are kept.*notes_data/s,
+      );
+      await question.getByRole('button', { name: 'Remove' }).click();
+      await question.waitFor({ state: 'detached' });
+      t.is(host.store.byName('service', 'notes_db'), undefined);
+    },
+  },
+  {
+    title: 'keep the last good release after a service has rolled back, and see that Git pauses',
+    async run({ t, engine, openOverview }) {
+      const deploy = FAST.replace('{monitor', '{failure_action: rollback, monitor');
+      const file = `services: {app: {image: "app:1", ${deploy}}}`;
+      await editStack(engine, 'forum', () => sourceWith(file));
+      await editStack(engine, 'forum', replacing('app:1', 'missing'));
+      await engine.post('/stacks/forum/git', { URL: 'https://example.com/f.git', Branch: 'main' });
+      const page = await openOverview();
+      await page.goto(
+        `${page.url().split('#')[0]}${hashOf({ page: 'stacks', kind: 'edit-stack', id: 'forum' })}`,
+      );
+      const editor = opened(page, 'Edit forum');
+      await editor.getByText('These are the files of release 1').waitFor();
+      await editor.getByText('A manual change pauses deployments from Git').waitFor();
+      t.is(await editor.getByLabel('Compose file').inputValue(), file);
+      await page.keyboard.press('Escape');
+      await row(page, 'stacks', 'forum').click();
+      await opened(page, 'Stack forum')
+        .getByText('release 2 (failed, back at release 1)')
+        .waitFor();
+      await page.getByRole('button', { name: 'Roll back…' }).click();
+      const preview = opened(page, 'Roll back forum to release 1');
+      await preview.getByText('A manual change pauses deployments from Git').waitFor();
+      await preview.getByRole('button', { name: 'Roll back' }).click();
+      await opened(page, 'Stack forum').getByText('release 3 (deployed)').waitFor();
+      await removeStack(engine, 'forum');
     },
   },
 ];

@@ -1,3 +1,4 @@
+import { callerJson } from '../../../../shared/access/caller.ts';
 import type {
   AuditLine,
   CreateCredentialRequest,
@@ -20,6 +21,7 @@ type Deps = Pick<EngineDeps, 'clock' | 'people'>;
 /** Routes for the cluster's users, their tokens and the audit log. Docker has no equivalent. */
 export function userRoutes(deps: Deps): Route[] {
   return [
+    ['GET /caller', ({ caller }) => json(callerJson(caller))],
     ['GET /users', (call) => list(deps, call)],
     ['POST /users/create', (call) => create(deps, call)],
     ['POST /users/{name}/update', (call) => update(deps, call)],

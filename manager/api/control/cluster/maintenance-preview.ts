@@ -79,7 +79,7 @@ export function previewRemoval(
   nowMs: number,
   fresh: ReadonlyMap<string, NodeContents> = new Map(),
 ): NodePreview[] {
-  const [blockers, warningOf] = [new Blockers(view, members), drainCheck(view, nowMs)];
+  const [blockers, drainFitOf] = [new Blockers(view, members), drainCheck(view, nowMs)];
   // The data does not depend on the room on other nodes, so this needs no mirror.
   const lossOf = nodeLossesOf({ store: view, mirror: undefined });
   return nodes.map((node) => {
@@ -88,7 +88,7 @@ export function previewRemoval(
     return previewOf(node, {
       obstacle: blockers.of(node, 'removal')?.reason ?? '',
       // A client repeats the request while it waits for a drain.
-      warning: isDrained(node) || isDown(node) ? undefined : warningOf(node),
+      ...(!isDrained(node) && !isDown(node) && drainFitOf(node)),
       loss: {
         data: items.flatMap(lostData),
         doubts: [...lossOf(node.id).dataDoubts, ...(unknown ? [unknown] : [])],

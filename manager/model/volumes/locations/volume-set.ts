@@ -80,7 +80,11 @@ export function setOfLocation(view: LocationView, location: VolumeLocation): Vol
 }
 
 /** Reports whether the constraints of a set's members exclude every node but one. */
-export function isPinned(view: LocationView, { members }: VolumeSet, nodeId: string): boolean {
+export function isPinned(
+  view: LocationView,
+  { members }: Readonly<{ members: readonly Pick<Member, 'service'>[] }>,
+  nodeId: string,
+): boolean {
   for (const { id } of view.all('node')) {
     if (id !== nodeId && members.every(({ service }) => canRunOn(view, service, id))) return false;
   }

@@ -163,7 +163,16 @@ export interface NodePreview {
     | string
     | undefined;
   /** Set in the preview of a removal, unless the leader runs 0.5.0 or earlier. */
-  loss?: NodeDataLoss | undefined;
+  loss?:
+    | NodeDataLoss
+    | undefined;
+  /** In the preview of a removal, the services whose tasks a drain stops without a replacement. */
+  stops: ServiceStop[];
+}
+
+export interface ServiceStop {
+  serviceName: string;
+  cause: string;
 }
 
 /** The data that is lost with a node, unless it moves first. */
@@ -1480,6 +1489,7 @@ function createBaseNodePreview(): NodePreview {
     interruptions: [],
     warning: undefined,
     loss: undefined,
+    stops: [],
   };
 }
 
@@ -1505,6 +1515,9 @@ export const NodePreview: MessageFns<NodePreview> = {
     }
     if (message.loss !== undefined) {
       NodeDataLoss.encode(message.loss, writer.uint32(58).fork()).join();
+    }
+    for (const v of message.stops) {
+      ServiceStop.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -1578,6 +1591,14 @@ export const NodePreview: MessageFns<NodePreview> = {
             message.loss = NodeDataLoss.decode(reader, reader.uint32());
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.stops.push(ServiceStop.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1604,6 +1625,74 @@ export const NodePreview: MessageFns<NodePreview> = {
     message.loss = (object.loss !== undefined && object.loss !== null)
       ? NodeDataLoss.fromPartial(object.loss)
       : undefined;
+    message.stops = object.stops?.map((e) => ServiceStop.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseServiceStop(): ServiceStop {
+  return { serviceName: "", cause: "" };
+}
+
+export const ServiceStop: MessageFns<ServiceStop> = {
+  encode(message: ServiceStop, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.serviceName !== "") {
+      writer.uint32(10).string(message.serviceName);
+    }
+    if (message.cause !== "") {
+      writer.uint32(18).string(message.cause);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ServiceStop {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseServiceStop();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.serviceName = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.cause = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ServiceStop>): ServiceStop {
+    return ServiceStop.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ServiceStop>): ServiceStop {
+    const message = createBaseServiceStop();
+    message.serviceName = object.serviceName ?? "";
+    message.cause = object.cause ?? "";
     return message;
   },
 };

@@ -148,6 +148,7 @@ test('cluster routes match their schemas', async (t) => {
   await check(t, 'GET /cluster/bind-sources?source=/srv&source=data');
   await check(t, 'GET /cluster/recovery');
   await check(t, 'GET /cluster/maintenance');
+  await check(t, 'GET /nodes/h2/drain');
   await check(t, 'GET /cluster/operations?stale=1');
   await check(t, 'GET /cluster/task-summary');
   await check(t, 'GET /cluster/task-page?filter=all&limit=5');
@@ -192,6 +193,7 @@ test('user routes match their schemas', async (t) => {
   await check(t, 'POST /users/ann/unbind');
   await check(t, 'POST /users/ann/link');
   await check(t, 'GET /users');
+  await check(t, 'GET /caller');
   await check(t, 'POST /tokens/create', { User: 'ann', Name: 'ci', LifeMs: 1000 });
   await check(t, 'GET /tokens');
   await check(t, 'DELETE /tokens/ci');

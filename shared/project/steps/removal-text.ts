@@ -1,9 +1,48 @@
-// Describes the data that the removal of a stack deletes or keeps.
-import type { StackDataJson, StackVolumeJson } from '../../shared/docker/api/stack-data.ts';
-import { formatBinarySize } from '../../shared/docker/size.ts';
+// Describes the data that the removal of a stack deletes or keeps, for the CLI and the dashboard.
+import type { ReleaseJson } from '../../docker/api/release.ts';
+import type { StackDataJson, StackVolumeJson } from '../../docker/api/stack-data.ts';
+import { formatBinarySize } from '../../docker/size.ts';
+import { messageOf } from '../../errors.ts';
+import { statusOfError } from '../resolve/client.ts';
+import type { ClusterApi } from './apply.ts';
+import { clusterFeatures } from './check-steps.ts';
+import { followedBranch, stackPath } from './release.ts';
 
 export function ownVolumes({ Volumes }: StackDataJson): StackVolumeJson[] {
   return Volumes.filter(({ KeptBecause }) => KeptBecause === undefined);
+}
+
+/** Returns what every removal of a stack deletes besides its objects. Call it before the removal. */
+export async function historyLines(api: ClusterApi, stack: string): Promise<string[]> {
+  const path = `${stackPath(stack)}/releases`;
+  try {
+    const releases = await api.get<ReleaseJson[]>(path);
+    const [newest] = releases;
+    if (newest === undefined) return [];
+    const [{ Source, SourceWithheld }, features] = await Promise.all([
+      api.get<ReleaseJson>(`${path}/${newest.Number}?source=1`),
+      clusterFeatures(api),
+    ]);
+    const git = features.has('git-sources') ? await followedBranch(api, stack) : undefined;
+    const files = Object.keys({ ...Source?.Files, ...Source?.EnvFiles });
+    const variables = Object.keys(Source?.Variables ?? {});
+    const parts = [
+      files.length > 0 && `the cluster's copy of ${files.join(', ')}`,
+      variables.length > 0 && `the variables ${variables.join(', ')} of those files`,
+      SourceWithheld && "the cluster's copy of its Compose files and their variables",
+    ].filter(Boolean);
+    const count = releases.length === 1 ? '1 release' : `${releases.length} releases`;
+    return [
+      `The history of stack ${stack} (${count}) is deleted${parts.length > 0 ? `, with ${parts.join(' and ')}` : ''}.`,
+      ...(git ? [`Stack ${stack} stops following the Git branch ${git.Settings.Branch}.`] : []),
+    ];
+  } catch (error) {
+    // Docker has no releases.
+    if (statusOfError(error) === 404) return [];
+    return [
+      `The history of stack ${stack} is deleted with its stored files and variables, which cannot be listed: ${messageOf(error)}`,
+    ];
+  }
 }
 
 /** Returns the list that the user confirms before `stack rm --volumes`. */
