@@ -150,5 +150,6 @@ export const WITHOUT_ROW: Readonly<Record<string, readonly string[]>> = {
     node replace, node setup, node unlock, service rebalance, rollout pause, rollout resume,
     rollout promote, rollout abort, stack cancel, cert renew, dns adopt, dns resume, volume expand,
     volume move, volume use, volume empty, volume revert, volume detach, volume promote,
-    alert sink test, user unbind, backup now, backup prune, backup accept, backup resume`),
+    alert sink test, user unbind, backup now, backup prune, backup accept, backup resume,
+    backup release`),
 };
