@@ -2,8 +2,6 @@
 import type { StackDataJson } from '../../shared/docker/api/stack-data.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { removeStack } from '../../shared/project/steps/apply.ts';
-import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import {
   deletesValues,
   deletionLines,
@@ -12,7 +10,9 @@ import {
   ownVolumes,
   pendingText,
   postponedLines,
-} from '../../shared/project/steps/removal-text.ts';
+} from '../../shared/project/preview/removal-text.ts';
+import { removeStack } from '../../shared/project/steps/apply.ts';
+import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { follow } from '../follow/io/follow.ts';

@@ -192,7 +192,7 @@ export function removeStackAction({ name, services, running }: StackRow): Action
       `Stops ${tasksText(running)} and removes ${services.length === 1 ? 'the service' : `all ${services.length} services`}, with the stack’s own networks, secrets and configs. Volumes are kept, and so are the secrets that a volume or a setting of the cluster uses.`,
     loadDetails: async () => {
       const { historyLines, keptLines } = await import(
-        '../../shared/project/steps/removal-text.ts'
+        '../../shared/project/preview/removal-text.ts'
       );
       const [history, kept] = await Promise.all([
         historyLines(cluster, name),

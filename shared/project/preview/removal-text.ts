@@ -4,9 +4,9 @@ import type { StackDataJson, StackVolumeJson } from '../../docker/api/stack-data
 import { formatBinarySize } from '../../docker/size.ts';
 import { messageOf } from '../../errors.ts';
 import { statusOfError } from '../resolve/client.ts';
-import type { ClusterApi } from './apply.ts';
-import { clusterFeatures } from './check-steps.ts';
-import { followedBranch, stackPath } from './release.ts';
+import type { ClusterApi } from '../steps/apply.ts';
+import { clusterFeatures } from '../steps/check-steps.ts';
+import { followedBranch, stackPath } from '../steps/release.ts';
 
 export function ownVolumes({ Volumes }: StackDataJson): StackVolumeJson[] {
   return Volumes.filter(({ KeptBecause }) => KeptBecause === undefined);
