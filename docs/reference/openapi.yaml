@@ -656,6 +656,19 @@ paths:
           required: true
           schema:
             type: string
+        - name: after
+          in: query
+          description: Refuses the request unless the stack's newest release has this number. 0 requires a stack without releases.
+          required: false
+          schema:
+            type: integer
+            format: int64
+        - name: prune
+          in: query
+          description: Refuses the request if the stack has a service that is in neither `Changes` nor `Watch`.
+          required: false
+          schema:
+            type: boolean
       requestBody:
         required: true
         content:
@@ -2660,6 +2673,32 @@ paths:
                   - ID
         default:
           $ref: '#/components/responses/Error'
+  /nodes/{id}/drain:
+    get:
+      operationId: NodeDrainPreview
+      tags:
+        - Cluster
+      summary: Preview the drain of a node
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: true
+      parameters:
+        - name: id
+          in: path
+          description: ID or name of the node.
+          required: true
+          schema:
+            type: string
+      responses:
+        '200':
+          description: The services that would stop, and the node's data.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/NodePreview'
+        default:
+          $ref: '#/components/responses/Error'
   /cluster/packages/{digest}:
     post:
       operationId: MaintenancePackageUpload
@@ -3050,6 +3089,7 @@ paths:
       tags:
         - Cluster
       summary: Replace the backup schedule
+      description: To change a single setting, read the schedule, and send it with the change and with the settings that you read as `Previous`. If `Previous` is no longer the stored schedule, the request fails with status 412.
       x-shoal-permission:
         role: admin
         scoped: false
@@ -3133,6 +3173,82 @@ paths:
                       description: Maximum time for which containers are paused. 0 means ten minutes.
                       type: integer
                       format: int64
+                Previous:
+                  type: object
+                  properties:
+                    Schedule:
+                      description: Cron expression. If empty, backups are created only on request.
+                      type: string
+                    VerifySchedule:
+                      description: Cron expression for checking the newest backups. If empty, they are not checked.
+                      type: string
+                    TimeZone:
+                      description: IANA time zone. The default is UTC.
+                      type: string
+                    Target:
+                      description: An absolute path on the managers, or `s3://bucket/prefix`. If empty, backups are disabled.
+                      type: string
+                    Endpoint:
+                      description: URL of the S3 service.
+                      type: string
+                    Region:
+                      description: Region of the S3 service.
+                      type: string
+                    PassphraseSecret:
+                      description: Name of the secret with the passphrase that encrypts the backups.
+                      type: string
+                    CredentialsSecret:
+                      description: Name of the secret with the S3 credentials.
+                      type: string
+                    CredentialsProfile:
+                      description: Profile in `CredentialsSecret`. If empty, the default profile is used.
+                      type: string
+                    VirtualHosted:
+                      description: Whether S3 requests have the bucket in the host name instead of the path.
+                      type: boolean
+                    CASecret:
+                      description: Name of the secret with the root certificates for `Endpoint`.
+                      type: string
+                    KeepCount:
+                      description: Maximum number of backups to keep. 0 disables this limit.
+                      type: integer
+                      format: int64
+                      minimum: 0
+                      maximum: 4294967295
+                    KeepForMs:
+                      description: Maximum age of a backup in milliseconds. 0 disables this limit.
+                      type: integer
+                      format: int64
+                    Volumes:
+                      description: The volumes to back up. If absent, only the cluster state is backed up.
+                      type: object
+                      properties:
+                        Selected:
+                          description: Entries of the form `NAME`, `NAME:pause` or `NAME:live`.
+                          type: array
+                          items:
+                            type: string
+                        Labeled:
+                          description: Whether to add the volumes with the label `shoal.backup`.
+                          type: boolean
+                        All:
+                          description: Whether to add all volumes that hold data.
+                          type: boolean
+                        Stacks:
+                          description: Stacks whose volumes are added.
+                          type: array
+                          items:
+                            type: string
+                        Excluded:
+                          description: Volumes that are never backed up, each as `NAME` or `SERVICE:NAME_IN_FILE`.
+                          type: array
+                          items:
+                            type: string
+                        MaxPauseMs:
+                          description: Maximum time for which containers are paused. 0 means ten minutes.
+                          type: integer
+                          format: int64
+              required: []
       responses:
         '200':
           description: The request succeeded.
@@ -3886,6 +4002,25 @@ paths:
       responses:
         '200':
           description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /caller:
+    get:
+      operationId: CallerInspect
+      tags:
+        - Users
+      summary: Get your own name and permissions
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The caller of this request.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Caller'
         default:
           $ref: '#/components/responses/Error'
   /users:
@@ -4858,6 +4993,41 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/VolumeOverview'
+        default:
+          $ref: '#/components/responses/Error'
+  /volumes/{name}/labels:
+    post:
+      operationId: VolumeAddLabels
+      tags:
+        - Volumes
+      summary: Add labels to a volume of this host
+      description: A label replaces an existing one with the same key. Other labels are kept.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: true
+      parameters:
+        - name: name
+          in: path
+          description: Name of the volume.
+          required: true
+          schema:
+            type: string
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Labels:
+                  description: The labels to add.
+                  type: object
+                  additionalProperties:
+                    type: string
+      responses:
+        '204':
+          description: The request succeeded.
         default:
           $ref: '#/components/responses/Error'
   /cluster/volume-locations:
@@ -9042,6 +9212,15 @@ components:
           type: array
           items:
             type: string
+        RolledBack:
+          description: The services that have returned to their specs from before the release, if it is the newest and has not succeeded.
+          type: array
+          items:
+            type: string
+        RevertedTo:
+          type: integer
+          format: int64
+          description: The number of the last successful release, if the rollbacks of its services have returned the whole stack to it.
         Waiting:
           description: The services that a release in progress waits for. `NoticeKind` is `failure` or `advice`, and absent for a wait.
           type: array
@@ -9976,6 +10155,19 @@ components:
         Loss:
           description: Present in the preview of a removal, unless the leader runs 0.5.0 or earlier.
           $ref: '#/components/schemas/NodeLoss'
+        Stops:
+          description: The services whose tasks a drain stops without a replacement. Present in the preview of a removal, if there are any.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              Cause:
+                type: string
+            required:
+              - Service
+              - Cause
       required:
         - ID
         - Hostname
@@ -10120,6 +10312,53 @@ components:
         - TTL
         - Withdrawn
         - Zones
+    Caller:
+      description: The response of `GET /caller`.
+      type: object
+      properties:
+        Name:
+          description: The user name, or `root` for the local socket.
+          type: string
+        Role:
+          type: string
+          enum:
+            - viewer
+            - operator
+            - admin
+        Scope:
+          description: The limits of the user and of the token. An object is in scope if it has a name prefix or a label of each limit.
+          type: array
+          items:
+            type: object
+            properties:
+              Prefixes:
+                type: array
+                items:
+                  type: string
+              Labels:
+                type: array
+                items:
+                  type: string
+            required:
+              - Prefixes
+              - Labels
+        UseHosts:
+          description: Whether the caller has the hosts permission.
+          type: boolean
+        Method:
+          description: How the request was authenticated.
+          type: string
+          enum:
+            - socket
+            - certificate
+            - token
+            - session
+      required:
+        - Name
+        - Role
+        - Scope
+        - UseHosts
+        - Method
     MissingContent:
       description: The response of `MISSING_PATH`. `BuildInputs` is set if the host accepts `BuildInputsJson`.
       type: object
@@ -11002,7 +11241,7 @@ components:
           format: int64
           description: Number of recent failures of this replica.
         Outcome:
-          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
+          description: The state of the replacement. `abandoned` means that the restart policy allows none, and `stopped` that none is needed. `kept` means that the task that the failed one was to replace keeps running. A failed `pre_start` step is `paused` while it holds up the update, and `superseded` afterwards.
           type: string
         BackoffMs:
           type: integer
