@@ -158,7 +158,7 @@ test('x-environments is validated, and its context yields to the flags', async (
 });
 
 /** The commands for the whole cluster, which take only the full name of a stack, a service or a volume. */
-const CLUSTER_WIDE = /^(service|rollout) |^(volume create|backup (schedule|restore))$/;
+const CLUSTER_WIDE = /^(service|rollout) |^(volume create|backup (schedule|restore|release))$/;
 
 test('every command for the objects of a project has --environment', (t) => {
   const missing = NAMED.filter(
