@@ -416,6 +416,7 @@ export class Control {
     const control = new Control({
       ...this.#deps,
       store: draft,
+      isDeploymentCheck: true,
       writer: { write: async (actions) => draft.write(actions, clock.now()) },
     });
     return await this.#plans.exclusive(() => run(control, { draft, clock }), signal);

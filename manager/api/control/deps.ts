@@ -20,6 +20,8 @@ export type ControlDeps = Readonly<{
   roots: RootFactory;
   /** If absent, the preview of a removal uses the nodes' stored reports. */
   getFromNode?: NodeGet;
+  /** If true, `store` is the draft on which a deployment is checked. */
+  isDeploymentCheck?: boolean;
 }> &
   ExternalDeps;
 

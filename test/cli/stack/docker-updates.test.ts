@@ -56,6 +56,13 @@ test('only a deployment of Shoal opens a port that is published on 127.0.0.1', a
   t.deepEqual(ports(), ['5432:5432']);
 });
 
+test('a deployment of Shoal replaces a port on 127.0.0.1 with an unrelated public port', async (t) => {
+  const { deploy, ports } = await start(t);
+  await deploy(['127.0.0.1:9229:9229']);
+  await deploy(['8080:80']);
+  t.deepEqual(ports(), ['8080:80']);
+});
+
 test('docker service update leaves the order of updates to Shoal, unless a flag sets it', async (t) => {
   const { deploy, docker, spec } = await start(t);
   await deploy([]);

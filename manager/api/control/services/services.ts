@@ -143,7 +143,7 @@ export async function createService(
 }
 
 export async function updateService(
-  { store, writer, clock, roots }: ControlDeps,
+  { store, writer, clock, roots, isDeploymentCheck }: ControlDeps,
   reference: string,
   given: ServiceSpec | undefined,
   options: ServiceUpdateOptions,
@@ -157,9 +157,10 @@ export async function updateService(
       ? precondition(`service ${reference} does not have a previous spec`)
       : invalid('the new service spec is missing');
   }
-  const bound = options.isDeployment
-    ? wanted
-    : withKeptAddresses(wanted, stored.spec, options.rollback);
+  const bound =
+    options.isDeployment || isDeploymentCheck
+      ? wanted
+      : withKeptAddresses(wanted, stored.spec, options.rollback);
   const kept = withAutoscale(withRegistryAuth(bound, stored, options), stored, options);
   const validated = validateService({ store, roots, clock }, kept, stored.id, options.inScope);
   checkUnchangeable(stored.spec, validated);
