@@ -168,7 +168,8 @@ export function words(text: string, path: string): readonly string[] {
       word = undefined;
     } else word = (word ?? '') + letter;
   }
-  if (quote !== '') throw invalidValue(path, `a command with a closing ${quote}`, text);
+  // The message omits the command, because the quote is often part of an interpolated password.
+  if (quote !== '') throw invalidValue(path, `a command with a closing ${quote}`);
   return word === undefined ? found : [...found, word];
 }
 

@@ -9,6 +9,7 @@ import { validVariables } from './variables.ts';
 
 /** Matches a reference that adjoins a word or another reference, as in `-p$PASSWORD`. */
 const IN_WORD = /\w\$|\}[\w$]/;
+const COMMAND_KEYS = ['command', 'entrypoint', 'pre_start', 'pre_stop'];
 
 /** Returns each reference of the Compose files to a variable that has a value. */
 export function variableUses(files: Source['Files'], variables: Variables): VariableUse[] {
@@ -17,7 +18,8 @@ export function variableUses(files: Source['Files'], variables: Variables): Vari
     if (isList(text)) return text.flatMap((each) => usesAt(each, path));
     if (typeof text !== 'string')
       return entriesOf(node).flatMap(([key, each]) => usesAt(each, [...path, key]));
-    const place = { field: fieldAt(path), isInWord: IN_WORD.test(text) };
+    const isSplit = path[0] === 'services' && COMMAND_KEYS.includes(path[2] ?? '');
+    const place = { field: fieldAt(path), isInWord: IN_WORD.test(text), isSplit };
     return referencesIn(text).flatMap((name) => {
       const value = Object.hasOwn(variables, name) ? variables[name] : undefined;
       return value && name !== 'COMPOSE_PROJECT_NAME' ? { name, value, ...place } : [];

@@ -2,6 +2,7 @@
 
 import type { ContainerSpecJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { HTTP_PREFIX } from '../../labels/names.ts';
+import { splitCommand } from '../compose/command-words.ts';
 import { escaped } from '../compose/interpolate.ts';
 import { isTree, type Tree } from '../compose/reader.ts';
 
@@ -13,6 +14,8 @@ export type VariableUse = Readonly<{
   field: string;
   /** Whether the value can be part of a longer word in that field. */
   isInWord: boolean;
+  /** Whether the field can be a command that is split into its arguments. */
+  isSplit?: boolean;
 }>;
 
 type Path = readonly string[];
@@ -26,7 +29,7 @@ type Parts = (string | VariableUse)[];
 /** A shorter value, such as `1` or `true`, also occurs by chance. It is hidden only in the fields that refer to its variable. */
 const MIN_LENGTH = 6;
 /** The fields with names and paths, in which a longer value such as `postgres` also occurs by chance. */
-const NAME_FIELDS = ['volumes', 'tmpfs', 'working_dir', 'networks', 'secrets', 'configs'];
+const NAME_FIELDS = ['volumes', 'working_dir', 'networks', 'secrets', 'configs'];
 /** The plan names images, ports and the addresses of routes in any case. `environment` has no values left to hide. */
 const UNTOUCHED_FIELDS = ['image', 'ports', 'environment'];
 /** The fields whose keys can contain variables, because a file can write them as `KEY=VALUE`. */
@@ -34,8 +37,11 @@ const FIELDS_WITH_KEYS = ['labels', 'sysctls'];
 
 /** Returns the field of a path in a Compose file. It is the same for a user's file and for the file that `writeStack` generates. */
 export function fieldAt(path: Path): string {
+  // Hooks are stored in a label.
+  if (path[0] === 'services' && path[2] === 'pre_stop') return 'labels';
   const named = path.find((key, at) => at > 1 && /^(labels|driver_opts|environment)$/.test(key));
   const field = named ?? (path[0] === 'services' ? path[2] : path[0]) ?? '';
+  if (field === 'tmpfs') return 'volumes';
   return field.startsWith('x-') ? 'labels' : field;
 }
 
@@ -127,9 +133,19 @@ function splitter(uses: readonly VariableUse[]): (text: string, path: Path) => P
 
 /** Returns the texts that a value becomes in a generated file. A command that is one string is split into its arguments. */
 function formsOf(use: VariableUse): VariableUse[] {
-  const isSplit = ['command', 'entrypoint', 'pre_start'].includes(use.field);
-  const forms = [use.value, ...(isSplit ? use.value.split(/[\s"'\\]+/) : [])];
+  const plain = [use.value, use.value.trim(), ...(use.isSplit ? argumentsOf(use.value) : [])];
+  // A label can contain JSON.
+  const forms = plain.flatMap((value) => [value, JSON.stringify(value).slice(1, -1)]);
   return [...new Set(forms)].filter(Boolean).map((value) => ({ ...use, value: escaped(value) }));
+}
+
+/** Returns what can remain of a value in a split command, which loses its quotes and backslashes, and ends at an operator. */
+function argumentsOf(value: string): string[] {
+  return [
+    ...value.split(/[\s"'\\;&|<>]+/),
+    ...value.replace(/\\(.)|["']/gs, '$1').split(/\s+/),
+    ...['', '"', "'"].flatMap((quote) => splitCommand(quote + value + quote)?.words ?? []),
+  ];
 }
 
 function splitAt(text: string, use: VariableUse, matchesInWords: boolean): Parts {

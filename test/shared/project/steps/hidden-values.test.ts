@@ -28,8 +28,11 @@ const FILES = [
     'user: $V',
     'working_dir: /srv/$V',
     'volumes: ["/srv/$V:/data"]',
+    'tmpfs: [/run/$V]',
     'dns_search: [$V]',
     'pre_start: [{command: "migrate $V"}]',
+    'pre_stop: [{command: "drain $V"}]',
+    'pre_stop: [{command: drain, environment: {A: $V}}]',
     'environment: {A: $V}',
     'x-http: {host: a.test, port: 80, request-headers: {X-Token: $V}}',
   ].map(fileWith),
@@ -57,6 +60,43 @@ test('a diff hides a value that has dollar signs, or that a command splits into 
   const file = fileWith('command: "serve $V", labels: {token: $V}');
   for (const value of ['zq$zq', 'zqa zqb', 'zqa "zq b"'])
     t.notRegex(diff([file, file], ['other', value]), /zq/, value);
+});
+
+test('a diff hides a value from which a command removes quotes, backslashes or an operator', (t) => {
+  const values = [
+    'zq&zq',
+    'zq;a',
+    'zq|a',
+    'zq<a',
+    'zq\\a',
+    'zq\\nzq',
+    'zq"a"b',
+    "zq'a'b",
+    'zq\\a&b',
+  ];
+  for (const command of ['serve $V', 'serve -p$V', 'serve \\"$V\\"', "serve '$V'"])
+    for (const value of values) {
+      const file = fileWith(`command: "${command}"`);
+      t.notRegex(diff([file, file], ['other', value]), /zq/, `${command} with ${value}`);
+    }
+});
+
+test('a diff hides a value that a label stores trimmed, split or as JSON', (t) => {
+  for (const fields of [
+    'pre_stop: [{command: "drain $V"}]',
+    'pre_stop: [{command: drain, environment: {A: $V}}]',
+    'x-http: {host: a.test, port: 80, request-headers: {X-Token: $V}}',
+  ])
+    for (const value of ['zq"a"zq', "zq'a'zq", 'zq\\azq', 'zqa zqb', 'zq&zq', ' zq-token ']) {
+      const file = fileWith(fields);
+      t.notRegex(diff([file, file], ['other', value]), /zq/, `${fields} with ${value}`);
+    }
+});
+
+test('the error for an unclosed quote in a command does not show the value', (t) => {
+  t.throws(() => stackOf(fileWith('command: "serve $V"'), 'shop', { V: "zq'zq" }), {
+    message: /expected a command with a closing '$/,
+  });
 });
 
 test('a diff shows a text that only equals a short value, and the images and ports', (t) => {
