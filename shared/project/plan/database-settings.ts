@@ -18,7 +18,13 @@ export function databaseSettingFindings(transition: Transition, facts: Facts): F
     const kind = databaseKindOf(after);
     if (kind === undefined || kind !== databaseKindOf(before) || isJob(after)) return [];
     const now = dataOf(before, kind);
-    return now && holdsData(now, facts) ? changedSettings(update, kind, now, facts) : [];
+    if (now === undefined) return [];
+    // A running Redis can have keys that it first writes to its volume when it stops.
+    const hasUnsavedKeys =
+      kind === REDIS &&
+      facts.storage?.get(now.storage.name) === 'unwritten' &&
+      !facts.stopped?.includes(before.name);
+    return hasUnsavedKeys || holdsData(now, facts) ? changedSettings(update, kind, now, facts) : [];
   });
 }
 

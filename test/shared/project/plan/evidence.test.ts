@@ -84,6 +84,8 @@ const CASES: readonly [title: string, before: object, after: object, expected: s
   ['another init script', script('one'), script('two'), 'initialization-skipped'],
   ['a removed init script', script('one'), PG, ''],
   ['appendonly', REDIS, { ...REDIS, command: 'sh -c "redis-server --appendonly yes"' }, 'snapshot-ignored!'],
+  ['appendonly before the first snapshot', REDIS, { ...REDIS, command: '--appendonly yes' }, 'snapshot-ignored!', { storage: new Map([['shop_a', 'unwritten']]) }],
+  ['appendonly for a Redis that has never run', REDIS, { ...REDIS, command: '--appendonly yes' }, '', { storage: new Map([['shop_a', 'unwritten']]), stopped: ['shop_db'] }],
   ['the end of appendonly', { ...REDIS, command: '--appendonly yes' }, REDIS, ''],
   ['the end of appendonly without snapshots', { ...REDIS, command: '--appendonly yes --save ""' }, REDIS, 'database-relocated?'],
   ['a host name for RabbitMQ', RABBIT, { ...RABBIT, hostname: 'queue' }, 'database-renamed?'],
