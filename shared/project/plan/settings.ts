@@ -65,11 +65,17 @@ function newPorts({ before, after }: Transition): Finding[] {
     // An application's image can contain a database, and publish only its site.
     const isDatabase = databaseOfView(one) !== undefined;
     const internal = routesOf(one.labels).filter((route) => !isPublic(route));
+    const earlier = before.find(({ name }) => name === one.name)?.ports ?? [];
+    const hadRestrictedTarget = ({ target }: PortView) => {
+      const same = earlier.filter((port) => port.target === target);
+      return same.length > 0 && same.every(({ addresses }) => addresses.length > 0);
+    };
     const isSensitive = (port: PortView) =>
       PRIVATE_PORTS.has(port.target) ||
       (isDatabase && !WEB_PORTS.has(port.target)) ||
       internal.some((route) => route.port === port.target) ||
-      wasRestricted(port);
+      wasRestricted(port) ||
+      (port.addresses.length === 0 && hadRestrictedTarget(port));
     const ports = one.ports.filter((port) => isNew(port) && isSensitive(port)).map(portText);
     return ports.length === 0 ? [] : [{ code: 'port-published', service: one.name, ports }];
   });

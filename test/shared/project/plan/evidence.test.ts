@@ -102,6 +102,8 @@ const CASES: readonly [title: string, before: object, after: object, expected: s
   ["a database's port in another image", APP, { ...APP, ports: ['81:1433'] }, 'port-published!'],
   ['another port of a database', REDIS, { ...REDIS, ports: ['7000:7000'] }, 'port-published!'],
   ['a web port that was private', { ...APP, ports: ['127.0.0.1:81:80'] }, { ...APP, ports: ['81:80'] }, 'port-published!'],
+  ['a private port that gets another number', { ...APP, ports: ['127.0.0.1:81:80'] }, { ...APP, ports: ['82:80'] }, 'port-published!'],
+  ['another number for a port that was also public', { ...APP, ports: ['127.0.0.1:81:80', '82:80'] }, { ...APP, ports: ['83:80'] }, ''],
   ['the port of a database', REDIS, { ...REDIS, ports: ['80:6379'] }, 'port-published!'],
   ['fewer replicas without data', { ...APP, scale: 3 }, APP, 'fewer-replicas'],
   ['an update with written files', APP, env(APP, { A: 'a' }), 'files-deleted!', written(true, '/app/uploads')],
