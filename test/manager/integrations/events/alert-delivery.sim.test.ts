@@ -119,6 +119,10 @@ class World {
     return this;
   }
 
+  async addSecret(): Promise<void> {
+    await this.writer.write([createAction('secret', secretFixture({ spec: { name: 'key' } }))]);
+  }
+
   /** Begins or ends the alert of a node, and returns the heading that reports the change. */
   async toggle(name: string, details: Partial<ProblemDetails> = {}): Promise<string> {
     const alert = alertOf(name, details);
@@ -276,6 +280,8 @@ test('a leader without a quorum sends nothing, and a leader with a full disk sti
 test('an outage that outlasts the history loses nothing, and a new leader then reports the gap', async (t) => {
   for (const hasNewLeader of [false, true]) {
     const world = await new World(1, 20).addSink();
+    t.regex(world.sinks.list()[0]?.error ?? '', /^secret key not found/);
+    await world.addSecret();
     await world.clock.advance(MINUTE);
     world.respond = () => ({ kind: 'retry', error: 'down' });
     for (const name of ['h1', 'h2', 'h2']) await world.toggle(name);
@@ -318,8 +324,7 @@ test('the pause that a service requires is kept, and a rejected message is not r
 
 test('a refused sink is tried again: slowly, or at once after a new secret, a test or a critical alert', async (t) => {
   const repairs = [
-    (world: World) =>
-      world.writer.write([createAction('secret', secretFixture({ spec: { name: 'key' } }))]),
+    (world: World) => world.addSecret(),
     (world: World) => world.sinks.test('ops', never),
     (world: World) => world.update('h1', CRITICAL),
     (world: World) => world.clock.advance(30 * MINUTE),
@@ -478,6 +483,7 @@ test('the alert of an older leader is not sent again when it gets its details', 
 test('a lasting failure is stored through elections until a message arrives, and a single one is not', async (t) => {
   for (const kind of ['retry', 'refused', 'rejected'] as const) {
     const world = await new World().addSink();
+    await world.addSecret();
     const failures = new Set<string>();
     world.store.onCommit(() => failures.add(world.failure));
     const outcomes: Outcome[] = [{ kind, error: 'once' }];

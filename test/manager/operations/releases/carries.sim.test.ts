@@ -119,7 +119,12 @@ test.afterEach.always((t) => {
 });
 
 /** Returns a service that updates start-first, so that only the carry keeps its old task from running on. */
-function writer(key: string, source: string, more: Parameters<typeof spec>[2] = {}, image = 'db') {
+function writer(
+  key: string,
+  source: string,
+  more: Parameters<typeof spec>[2] = {},
+  image = 'db:1',
+) {
   const mount = source.startsWith('/')
     ? { type: 'bind', source, target: '/data' }
     : { type: 'volume', source, target: '/data', volume: { labels: { [STACK_LABEL]: STACK } } };
@@ -211,7 +216,7 @@ test('a renamed service gets the data, and an undo carries its writes back', asy
   const { world } = t.context;
   await world.deploy([writer('db', 'old'), spec('web', 'web')]);
   const needs = [{ service: 'shop_web', on: 'shop_store', until: 'healthy' }];
-  await world.deploy([writer('store', 'new'), spec('web', 'bad')], {
+  await world.deploy([writer('store', 'new'), spec('web', 'bad:1')], {
     needs,
     atomic: true,
     ...KEEP,
@@ -238,8 +243,8 @@ test('a renamed service with copies on several nodes gets a remedy that works', 
 test('an undo carries back the data of an earlier release that did not finish', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
-  await world.deploy([writer('db', 'new', {}, 'bad')], KEEP);
-  await world.deploy([writer('db', 'new', { labels: { again: '' } }, 'bad')], { atomic: true });
+  await world.deploy([writer('db', 'new', {}, 'bad:1')], KEEP);
+  await world.deploy([writer('db', 'new', { labels: { again: '' } }, 'bad:1')], { atomic: true });
   t.deepEqual([world.summary().at(-1), sourcesOf(world)], ['4 undo deployed', ['old']]);
 });
 
@@ -405,7 +410,7 @@ for (const [from, to] of RENAMES) {
     await world.deploy([writer('db', to, {}, 'db:2')], KEEP);
     await world.edit('db', (live) => live, { rollback: 'previous' });
     await world.cluster.run(5_000);
-    t.deepEqual([world.images().db, sourcesOf(world)], ['db', [to]]);
+    t.deepEqual([world.images().db, sourcesOf(world)], ['db:1', [to]]);
   });
 
   test(`a direct update back from ${to} to ${from} waits until the operator has chosen`, async (t) => {
@@ -438,9 +443,9 @@ test('an automatic rollback returns to the earlier image with the current data',
   const { world } = t.context;
   const update = { parallelism: 1, monitorNs: 1e9, failureAction: 'rollback' };
   await world.deploy([writer('db', 'old', { update })]);
-  t.like(await world.deploy([writer('db', 'new', { update }, 'bad')], KEEP), { state: 'failed' });
+  t.like(await world.deploy([writer('db', 'new', { update }, 'bad:1')], KEEP), { state: 'failed' });
   await untilReady(world);
-  t.deepEqual([world.images().db, sourcesOf(world)], ['db', ['new']]);
+  t.deepEqual([world.images().db, sourcesOf(world)], ['db:1', ['new']]);
 });
 
 test('only a release whose plan was checked returns to the original', async (t) => {
@@ -609,7 +614,7 @@ test('an undo carries the data back although no task has reported its start yet'
     ...behaviorOf(task),
     ...(task.spec?.container?.image === 'db:2' && { pullMs: 60_000 }),
   });
-  await world.deploy([writer('db', 'new', {}, 'db:2'), spec('web', 'bad')], {
+  await world.deploy([writer('db', 'new', {}, 'db:2'), spec('web', 'bad:1')], {
     atomic: true,
     ...KEEP,
   });
@@ -657,7 +662,7 @@ for (const [name, [source, leave]] of Object.entries(WAYS_OUT)) {
   test(`a failed release leaves no user of a volume on the original, and ${name} ends that`, async (t) => {
     const { world } = t.context;
     await world.deploy(sharing('old'));
-    t.like(await world.deploy(sharing('new', 'bad'), { needs: AFTER_WEB, ...KEEP }), {
+    t.like(await world.deploy(sharing('new', 'bad:1'), { needs: AFTER_WEB, ...KEEP }), {
       state: 'failed',
     });
     await world.cluster.run(5_000);
@@ -683,7 +688,7 @@ for (const [name, [source, leave]] of Object.entries(WAYS_OUT)) {
 test('an undo carries the data back to a user that the failed release has not changed', async (t) => {
   const { world } = t.context;
   await world.deploy(sharing('old'));
-  await world.deploy(sharing('new', 'bad'), { needs: AFTER_WEB, atomic: true, ...KEEP });
+  await world.deploy(sharing('new', 'bad:1'), { needs: AFTER_WEB, atomic: true, ...KEEP });
   await untilReady(world, 'worker');
   t.deepEqual([sourcesOf(world, 'web'), sourcesOf(world, 'worker')], [['old'], ['old']]);
 });
@@ -819,7 +824,7 @@ test('an operator copies between the volumes of the scope, also in an undo and a
   const { world } = t.context;
   const options = { ...KEEP, caller: TEAM };
   await world.deploy([writer('db', 'shop_old')]);
-  await world.deploy([writer('db', 'shop_new', {}, 'bad')], { ...options, atomic: true });
+  await world.deploy([writer('db', 'shop_new', {}, 'bad:1')], { ...options, atomic: true });
   t.deepEqual([world.summary().at(-1), world.history()[0]?.carries.length], ['3 undo deployed', 1]);
   t.like(await world.deploy([writer('db', 'shop_new')], options), { state: 'deployed' });
   await world.client.rollBack({ to: 1, ...options });
@@ -845,8 +850,8 @@ test('a rollback and its preview refuse the copy of a host path', async (t) => {
 test('the undo of an operator copies nothing to a host path', async (t) => {
   const { world, files } = t.context;
   await world.deploy([writer('db', '/srv/old')]);
-  await world.deploy([writer('db', 'shop_new', {}, 'bad')], KEEP);
-  const next = writer('db', 'shop_new', { labels: { again: '' } }, 'bad');
+  await world.deploy([writer('db', 'shop_new', {}, 'bad:1')], KEEP);
+  const next = writer('db', 'shop_new', { labels: { again: '' } }, 'bad:1');
   await world.deploy([next], { atomic: true, caller: TEAM });
   const [undo] = world.history();
   t.deepEqual([undo?.kind, undo?.carries], ['undo', []]);

@@ -474,7 +474,7 @@ test('an undo changes no service that has left the scope of its author', async (
   const caller = { ...user('operator', ''), scope: [{ prefixes: [], labels: ['team=a'] }] };
   const own = (key: string, image: string) => spec(key, image, { labels: { team: 'a' } });
   await world.deploy([own('web', 'web:1'), own('db', 'db:1')], { caller });
-  const wanted = [own('web', 'web:2'), own('db', 'db:2'), own('a', 'slow'), own('b', 'b')];
+  const wanted = [own('web', 'web:2'), own('db', 'db:2'), own('a', 'slow'), own('b', 'b:1')];
   await world.submit(wanted, { ...after('b', 'a'), caller, atomic: true, timeoutMs: 2000 });
   await world.cluster.run(500);
   await world.edit('web', (live) => ({ ...live, labels: { ...live.labels, team: 'b' } }));
@@ -654,7 +654,7 @@ test('a rollback is authorized for its caller, but an undo can restore a restric
     task: { container: { mounts: [{ type: 'bind', source: '/', target: '/host' }] } },
   };
   await world.deploy([web(1, bind)]);
-  await world.deploy([spec('web', 'bad')], { atomic: true, caller });
+  await world.deploy([spec('web', 'bad:1')], { atomic: true, caller });
   t.is(containerOf(world)?.mounts.length, 1);
   await world.deploy([web(2)], { caller });
   t.deepEqual(world.cluster.audited.slice(-2).sort(), ['ann deploy shop', 'ann update shop_web']);

@@ -19,10 +19,18 @@ async function run({ name }) {
 }
 
 if (action === 'work') {
-  const worker = new Worker('main', run, { connection, limiter: max && { max, duration: HOUR_MS } });
+  const worker = new Worker('main', run, {
+    connection,
+    limiter: max && { max, duration: HOUR_MS },
+  });
   process.on('SIGTERM', () => worker.close().then(() => process.exit(0)));
 } else {
-  const options = { delay: delay * 1000, priority: Number(priority), attempts: 2, backoff: HOUR_MS };
+  const options = {
+    delay: delay * 1000,
+    priority: Number(priority),
+    attempts: 2,
+    backoff: HOUR_MS,
+  };
   const producer = new Queue(queue, { connection });
   Promise.all([
     SETUP === 'global-rate' && producer.setGlobalRateLimit(1, HOUR_MS),
