@@ -84,10 +84,16 @@ function recoveryText(view: ReadView, set: VolumeSet, lostAtMs: number): string 
     const rejoin = `replace the member in the database's own membership, and run ${empty}. Do not restore its backup, because the other members of availability group ${group} have newer data`;
     return [...steps, rejoin].join(', and ');
   }
+  const to = node ? displayName('node', node) : 'NODE';
+  // A restored state was written before the volumes of its run, so it names their previous backups.
+  if (view.cluster()?.spec?.backupSchedule?.suspended) {
+    const lists = lost.map(({ volume }) => `"shoal backup ls --volume ${volume}"`).join(' and ');
+    const restore = `find the newest backup with ${lists}, and run "shoal backup restore BACKUP --replace --node ${to}"`;
+    return [...steps, restore].join(', and ');
+  }
   if (backups.length > 0) {
     const names = backups.map(({ name }) => name).join(' ');
     const age = humanDuration(lostAtMs - Math.min(...backups.map(({ atMs }) => atMs)));
-    const to = node ? displayName('node', node) : 'NODE';
     steps.push(
       `run "shoal backup restore ${names} --replace --node ${to}" to return to the newest backup, taken ${age.toLowerCase()} before the loss`,
     );

@@ -10,7 +10,7 @@ import { partialFake } from '../../support/partial-fake.ts';
 import { storeFixture } from '../../support/store.ts';
 
 /** Returns the remedy for the service x, whose volume is on the lost node a and has a backup. */
-async function remedyWith(peerNodeId: string, labels: Record<string, string>) {
+async function remedyWith(peerNodeId: string, labels: Record<string, string>, suspended = false) {
   const serviceOf = (name: string) =>
     serviceFixture({
       id: name,
@@ -26,7 +26,7 @@ async function remedyWith(peerNodeId: string, labels: Record<string, string>) {
   const { store } = await storeFixture({
     cluster: [
       clusterFixture({
-        spec: { backupSchedule: { target: '/backups' } },
+        spec: { backupSchedule: { target: '/backups', suspended } },
         backupStatus: { lastOfVolumes: ['shoal-volume-c-x@a.a-20260105T030000Z.backup'] },
       }),
     ],
@@ -59,6 +59,13 @@ test('the remedy does not restore a member whose group has newer data', async (t
 test('the remedy restores a volume that no other member can replace', async (t) => {
   t.regex(await remedyWith('a', GROUP), /shoal backup restore/);
   t.regex(await remedyWith('b', {}), /shoal backup restore/);
+});
+
+test('the remedy of a restored cluster does not name a backup, because its state lacks the newest', async (t) => {
+  t.regex(await remedyWith('b', {}), /20260105T030000Z/);
+  const remedy = await remedyWith('b', {}, true);
+  t.regex(remedy, /"shoal backup ls --volume x", and run "shoal backup restore BACKUP --replace/);
+  t.notRegex(remedy, /20260105T030000Z/);
 });
 
 test('the remedy for a lost node has its ID if another node has taken its name', async (t) => {
