@@ -6,6 +6,11 @@ export type Attempt = BackupAttempt & Readonly<{ continues: boolean }>;
 
 const NAME_STEP_MS = 1_000;
 
+/** Returns the earliest time that the file names of a backup can have, if the backup is due at `forMs`. */
+export function firstNameMs(forMs: number): number {
+  return forMs - (forMs % NAME_STEP_MS);
+}
+
 /**
  * Chooses the time in the file names of a new attempt. It is later than that of the previous attempt, whose leader can
  * still be writing, and no stored backup of the cluster has it.
@@ -18,7 +23,7 @@ export function nextAttempt(
 ): Attempt {
   const { forMs, isScheduled } = due;
   const continues = isScheduled && previous?.forMs === forMs;
-  let nameMs = forMs - (forMs % NAME_STEP_MS);
+  let nameMs = firstNameMs(forMs);
   // A previous attempt that is far ahead was made before the clock was set back.
   if (previous !== undefined && (continues || previous.nameMs <= forMs + MAX_SKEW_MS))
     nameMs = Math.max(nameMs, previous.nameMs + NAME_STEP_MS);

@@ -21,12 +21,16 @@ export type PruneDeps = NodeArchivesDeps &
     ): Promise<void>;
   }>;
 
-/** Applies retention to the stored backups. The newest good backup of each series always stays. */
+/**
+ * Applies retention to the stored backups. The newest good backup of each series always stays. With `pendingMs`, a
+ * group that has no backup since that time also loses the backups that its next one would expire by their number.
+ */
 export async function pruneBackups(
   deps: PruneDeps,
   { id, backupStatus }: Cluster,
   schedule: BackupSchedule,
   signal: AbortSignal,
+  pendingMs?: number,
 ): Promise<StoreOutcome> {
   const { files, outcome } = watched(deps.openStore(backupTarget(schedule), schedule));
   if (schedule.keepCount === 0 && schedule.keepForMs === 0) return outcome;
@@ -45,6 +49,7 @@ export async function pruneBackups(
     shrunk,
     damaged: verification?.damaged,
     nowMs: deps.clock.now(),
+    pendingMs,
   };
   await removeExpired(
     files,
@@ -64,22 +69,26 @@ type Facts = Readonly<{
   shrunk: readonly string[];
   damaged: readonly string[] | undefined;
   nowMs: number;
+  pendingMs: number | undefined;
 }>;
 
 /** Counts from the last time at which the whole group was stored, so that its volumes keep backups with a common time. */
 function expiredOf(
   group: readonly StoredSeries[],
-  { policy, shrunk, damaged, nowMs }: Facts,
+  { policy, shrunk, damaged, nowMs, pendingMs }: Facts,
 ): string[] {
   const stored = group.map((series) => backupsOf(series, nowMs));
   const commonMs = stored[0]?.findLast(({ atMs }) =>
     stored.every((other) => other.some((one) => one.atMs === atMs)),
   )?.atMs;
+  const isPending = pendingMs !== undefined && (commonMs ?? 0) < pendingMs;
+  const limits =
+    isPending && policy.keepCount > 1 ? { ...policy, keepCount: policy.keepCount - 1 } : policy;
   return group.flatMap((series, at) => {
     const last = stored[at]?.findLast(({ atMs }) => atMs === (commonMs ?? atMs));
     if (last === undefined) return [];
     const written = { ...last, isEmpty: shrunk.includes(last.name) };
-    const { verdicts } = expiryOf(series, series.files, written, policy, damaged);
+    const { verdicts } = expiryOf(series, series.files, written, limits, damaged);
     return verdicts.flatMap(({ name, isKept }) => (isKept ? [] : name));
   });
 }

@@ -14,7 +14,7 @@ import { displayName } from '../../model/find.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { disruptionOf, isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
-import { type Attempt, nextAttempt } from './attempt.ts';
+import { type Attempt, firstNameMs, nextAttempt } from './attempt.ts';
 import type { BackupStore } from './backup-store.ts';
 import { type Due, nextBackup } from './due.ts';
 import { type BackupHost, backupHolder } from './holder.ts';
@@ -98,7 +98,7 @@ async function pruneOnRequest(
   }
 }
 
-/** If the target is full, removes the backups that the new one would expire, and tries once more. */
+/** If the target is full, removes the backups that the new one would expire, and stores the rest of the new one. */
 async function backUpWithSpace(
   deps: BackupsDeps,
   cluster: Cluster,
@@ -106,14 +106,14 @@ async function backUpWithSpace(
   due: Due,
   signal: AbortSignal,
 ): Promise<Outcome> {
-  const attempt = async (): Promise<readonly [Outcome, isFull: boolean]> => {
+  const attempt = async (isRetry: boolean): Promise<readonly [Outcome, isFull: boolean]> => {
     let seen: StoreOutcome | undefined;
     const open = () => {
       const { files, outcome } = watched(deps.openStore(backupTarget(schedule), schedule));
       seen = outcome;
       return files;
     };
-    const outcome = await createBackup(deps, cluster, { schedule, open }, due, signal);
+    const outcome = await createBackup(deps, cluster, { schedule, open, isRetry }, due, signal);
     const { isFull = false, unremoved = 0 } = seen ?? {};
     const advise = (error: string) => (isFull && error ? `${error}. ${FULL_ADVICE}` : error);
     const withFacts: Outcome = (before) => {
@@ -122,23 +122,28 @@ async function backUpWithSpace(
     };
     return [withFacts, isFull];
   };
-  const [outcome, isFull] = await attempt();
+  const [outcome, isFull] = await attempt(false);
   if (!isFull) return outcome;
-  const { keepCount } = schedule;
-  const tighter = { ...schedule, keepCount: keepCount > 1 ? keepCount - 1 : keepCount };
   // The failed attempt can have found small backups, or an image that only an earlier list has.
   const after = {
     ...cluster,
     backupStatus: outcome(BackupStatus.fromPartial(cluster.backupStatus ?? {})),
   };
-  const removed = await pruneBackups(deps, after, tighter, signal).then(
+  const removed = await pruneBackups(deps, after, schedule, signal, firstNameMs(due.forMs)).then(
     (result) => result.removed,
     (error: unknown) => {
       deps.log.warn('cannot free space in the backup target', { error: messageOf(error) });
       return 0;
     },
   );
-  return removed > 0 ? (await attempt())[0] : outcome;
+  if (removed === 0) return outcome;
+  const [retried] = await attempt(true);
+  return (before) => {
+    const [first, status] = [outcome(before), retried(before)];
+    // The retry does not read the stored volumes again, so only the first attempt detects an empty one.
+    const shrunk = first.name === status.name ? [...first.shrunk, ...status.shrunk] : status.shrunk;
+    return { ...status, shrunk: [...new Set(shrunk)].slice(0, MAX_SHRUNK) };
+  };
 }
 
 const ended: Outcome = (before) => ({ ...before, run: undefined });
@@ -180,7 +185,11 @@ function awaitedNode(view: ReadView): string {
 async function createBackup(
   deps: BackupsDeps,
   { id, backupStatus }: Cluster,
-  { schedule, open }: Readonly<{ schedule: BackupSchedule; open(): BackupStore }>,
+  {
+    schedule,
+    open,
+    isRetry,
+  }: Readonly<{ schedule: BackupSchedule; open(): BackupStore; isRetry: boolean }>,
   { forMs, requests }: Due,
   signal: AbortSignal,
 ): Promise<Outcome> {
@@ -197,7 +206,8 @@ async function createBackup(
     const knownMs = identifiesTargets(deps)
       ? checkIdentity(series, schedule, backupStatus)
       : undefined;
-    const isScheduled = requests === (backupStatus?.requests ?? 0);
+    // A retry continues the first attempt, also that of a manual backup.
+    const isScheduled = isRetry || requests === (backupStatus?.requests ?? 0);
     const attempt = await startAttempt(deps, series, { forMs, isScheduled }, signal);
     const damaged = backupStatus?.verification?.damaged;
     const run = { clusterId: id, schedule, files, passphrase, attempt, damaged };

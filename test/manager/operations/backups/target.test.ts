@@ -1,4 +1,5 @@
 // The identity of a target, and targets that are full or refuse deletions.
+import { Readable } from 'node:stream';
 import test from 'ava';
 import {
   type BackupStore,
@@ -10,7 +11,7 @@ import type { StoredSeries } from '../../../../manager/operations/backups/series
 import { backupName } from '../../../../shared/backups/names.ts';
 import { BackupSchedule, BackupStatus, Cluster } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
-import { HOUR_MS, memoryTarget, scheduledCluster } from './support.ts';
+import { HOUR_MS, memoryTarget, noImages, scheduledCluster } from './support.ts';
 
 const at = (hour: number) => backupName('c', hour * HOUR_MS);
 const marker = (hour: number) => at(hour).replace('.backup', '.target');
@@ -92,6 +93,35 @@ for (const [room, keepCount, error] of [
     t.regex(status()?.error ?? '', error);
     t.is(backups().length, Math.min(room, keepCount));
     t.true(backups().includes(status()?.name ?? ''), 'the last good backup stays');
+    await stop();
+  });
+}
+
+for (const kind of ['scheduled', 'manual'] as const) {
+  test(`a ${kind} backup that fills the target stores each file once, and keeps what retention keeps`, async (t) => {
+    const { pass, change, target, files, lead, store } = await scheduledCluster({ keepCount: 3 });
+    let isFull = false;
+    const stop = lead({
+      openStore: () => ({
+        ...target,
+        put: (name, ...rest) =>
+          isFull && name === 'layer'
+            ? Promise.reject(new TargetFullError('no space left'))
+            : target.put(name, ...rest),
+      }),
+      async backUpImages(run, signal) {
+        await run.files.put('layer', Readable.from([]), signal);
+        return noImages(run, signal);
+      },
+    });
+    const backups = () => [...files.keys()].filter((name) => name.endsWith('.backup'));
+    await pass(4.5 * HOUR_MS);
+    const before = backups();
+    isFull = true;
+    if (kind === 'manual') await change({ requests: 1 });
+    await pass(kind === 'manual' ? 0 : HOUR_MS / 2);
+    t.regex(store.cluster()?.backupStatus?.error ?? '', /The target is full/);
+    t.deepEqual(backups().slice(0, -1), before.slice(1));
     await stop();
   });
 }
