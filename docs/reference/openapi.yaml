@@ -3019,6 +3019,10 @@ paths:
                           Obstacle:
                             description: Why the availability rule delays the next pause.
                             type: string
+                      TargetSinceMs:
+                        description: Unix time of the first backup in the current target, or 0 until the first backup after a change of the target.
+                        type: integer
+                        format: int64
                       Unremoved:
                         description: Number of expired backups that the target has refused to remove.
                         type: integer

@@ -34,7 +34,9 @@ export function backupLines(
       'last backup',
       Status.MadeAtMs === 0
         ? 'none yet'
-        : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
+        : Status.TargetSinceMs === 0
+          ? `none since this target was set. The last one before that was ${ago(Status.MadeAtMs)}`
+          : `${ago(Status.MadeAtMs)}: ${Status.Name} (${Status.Bytes} bytes)`,
     ],
     ...(Status.Run ? [['next backup', delayText(backup) ?? 'running']] : []),
     ...problems.flatMap(({ Kind, Cause }) =>

@@ -81,6 +81,8 @@ const STATUS = fromCodec(statusJson, {
   AwaitedNode: 'The node whose reboot or upgrade delays the backup. Empty once it has started.',
   PausedTaskIDs: 'The tasks that the backup can pause now. They do not count as ready.',
   Obstacle: 'Why the availability rule delays the next pause.',
+  TargetSinceMs:
+    'Unix time of the first backup in the current target, or 0 until the first backup after a change of the target.',
   Unremoved: 'Number of expired backups that the target has refused to remove.',
   Prune: 'The result of the last request to remove the expired backups.',
   'Prune.Requests': 'Number of such requests that have been handled.',

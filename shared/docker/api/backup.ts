@@ -43,6 +43,8 @@ export type BackupJson = Readonly<{
     }>;
     Images?: Readonly<{ Stored: number; Failed: number; Errors: readonly string[] }>;
     Shrunk?: readonly string[];
+    /** 0 until the first backup after a change of the target. */
+    TargetSinceMs?: number;
     Unremoved?: number;
     Prune?: Readonly<{ Requests: number; Removed: number; Error: string }>;
     Volumes?: Readonly<{

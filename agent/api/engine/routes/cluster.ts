@@ -88,9 +88,7 @@ export const scheduleJson = struct<
   ],
 });
 
-export const statusJson = struct<
-  Omit<BackupStatus, 'attempt' | 'holderNodeId' | 'lastOfVolumes' | 'targetSinceMs'>
->({
+export const statusJson = struct<Omit<BackupStatus, 'attempt' | 'holderNodeId' | 'lastOfVolumes'>>({
   doneUntilMs: ['DoneUntilMs', int64],
   requests: ['Requests', uint32],
   madeAtMs: ['MadeAtMs', int64],
@@ -130,6 +128,7 @@ export const statusJson = struct<
       }),
     ),
   ],
+  targetSinceMs: ['TargetSinceMs', maybe(int64)],
   unremoved: ['Unremoved', maybe(uint32)],
   prune: [
     'Prune',
