@@ -15,7 +15,12 @@ type Script = Readonly<Record<string, object>>;
 const REASON = 'db would have 1 of 3 ready replicas: use --allow-downtime';
 const PREVIEW = 'POST /cluster/maintenance';
 const OLD_MANAGER = { [PREVIEW]: new Error('unknown action "preview"') };
-const TASK = { ServiceID: 's', DesiredState: 'running', Status: { State: 'running' }, Spec: {} };
+const TASK = {
+  ServiceID: 's',
+  DesiredState: 'running',
+  Status: { State: 'running', ContainerStatus: { ContainerID: 'c' } },
+  Spec: {},
+};
 
 const previewOf = (Obstacle: string) => ({ Previews: [{ Obstacle }] });
 const node = (Spec: object = {}) => ({
@@ -122,7 +127,7 @@ test('node drain --wait waits for a replacement that starts, and warns about one
     'GET /tasks': { inTurn },
     'GET /services': [{ ID: 's', Spec: { Name: 'db' } }],
   });
-  t.deepEqual([isSuccess, inTurn.length], [true, 1]);
+  t.deepEqual([isSuccess, inTurn.length], [true, 1], output);
   t.regex(output, /shoal: task db.2 is pending: no suitable node\nh2 is drained\n$/);
 });
 
@@ -167,9 +172,10 @@ test('service update does not succeed while the update waits for replicas', asyn
   const { isSuccess, output } = await shoal(t, 'service update db --image postgres:17', {
     'GET /services/db': service(''),
     'GET /services': { inTurn },
+    'GET /containers/c/written-files': { Directories: [], Volumes: [], Complete: true },
     'GET /tasks': [1, 2, 3].map((Slot) => ({ ...TASK, ID: `t${Slot}`, Slot, ServiceID: 'db' })),
   });
-  t.deepEqual([isSuccess, inTurn.length], [true, 1]);
+  t.deepEqual([isSuccess, inTurn.length], [true, 1], output);
   t.is(output, `db: ${REASON}\ndb updated to postgres:17\n`);
 });
 
