@@ -383,7 +383,7 @@ export class TaskProcess {
     return Promise.race([ended, aborted(removal).then(() => false)]);
   }
 
-  /** Resolves when the task has lost its networks for good. A new container is the only repair. */
+  /** Resolves when the task has lost its networks permanently. A new container is the only repair. */
   async #untilNetworksLost(checks: AbortController): Promise<Result> {
     const { task, onProgress } = this.#options;
     const problem = await this.#deps.dataPlane.untilBroken(task().id);

@@ -11,7 +11,7 @@ import { parseProvider } from '../access/provider.ts';
 export type SecretUse = Readonly<{
   /** Completes the phrase "the cluster uses the secret for". */
   purpose: string;
-  /** What the user has to do before the secret can be removed. */
+  /** The step that the user has to take before the secret can be removed. */
   remedy: string;
   /** The config that has the setting, unless the cluster's spec has it. */
   config?: Config;

@@ -12,7 +12,7 @@ import type { ReadView } from '../../store/types.ts';
 const SHARED_STORAGE: readonly string[] = ['cluster', 'remote'];
 
 /**
- * Returns the writes that hold the services with data on their nodes, after a restore that is no recovery. Such a service
+ * Returns the writes that hold the services with data on their nodes, after a restore without `backup recover`. Such a service
  * could otherwise start on a new node without its data. A hold without a reason waits for `shoal backup release`.
  */
 export function holdServicesWithData(view: ReadView): StoreAction[] {

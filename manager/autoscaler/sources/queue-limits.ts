@@ -25,7 +25,7 @@ export type Demand = Readonly<{
 export class ConcurrencyLimit {
   #reachedAtMs = Number.NEGATIVE_INFINITY;
 
-  /** A `limit` that is not above 0 is no limit. */
+  /** A `limit` of 0 or less means unlimited. */
   demand({ waiting, running }: Backlog, limit: number, nowMs: number): Demand {
     const all = waiting + running;
     if (!(limit > 0)) return { certain: all, possible: all };

@@ -1,4 +1,4 @@
-// Decides which warnings are worth a question, and which of those stop a command that nobody watches. A user who is
+// Decides which warnings are worth a question, and which of those stop an unattended command. A user who is
 // asked about every deployment stops reading, and a pipeline that is stopped without cause gets `--yes`.
 
 import { classOf, type Finding, type WarningCode } from './findings.ts';
@@ -65,7 +65,7 @@ const CONCERNS: {
 /** The fields that can differ between two plans of the same change, for example while a task keeps writing. */
 const MEASUREMENTS = new Set(['files', 'sizeBytes', 'isComplete', 'reason', 'reasons', 'nodes']);
 
-/** Returns undefined for a finding that is no warning. */
+/** Returns undefined for a finding that is not a warning. */
 export function concernOf(finding: Finding): Concern | undefined {
   if (classOf(finding) !== 'surprising') return undefined;
   const concern = CONCERNS[finding.code as WarningCode] as Concern | ((one: Finding) => Concern);

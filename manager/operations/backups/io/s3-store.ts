@@ -101,7 +101,7 @@ export class S3Store implements BackupStore {
     const guarded = keepingSpace(parts, {
       measure: () => this.#deps.measure(path, signal),
       uncheckedBytes: SMALL_FILE_BYTES,
-      // Removing backups from the bucket would not help, so this is no TargetFullError.
+      // Removing backups from the bucket would not help, so this is not a TargetFullError.
       refusal: (why) => new ShoalError('resource-exhausted', `temporary file ${path}: ${why}`),
     });
     await rm(path, { force: true });
