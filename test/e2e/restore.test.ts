@@ -236,8 +236,12 @@ test.serial('the dashboard lists the backups of a volume, and restores one', asy
   await page.getByRole('link', { name: 'Backups' }).click();
   const volume = row(page, 'backups of volumes', 'shop_cache').filter({ hasNotText: 'outdated' });
   await volume.getByRole('button', { name: 'Backups…' }).click();
-  await opened(page, 'Backups of shop_cache').getByRole('button', { name: 'Restore…' }).click();
-  await opened(page, 'Restore shop_cache').getByRole('button', { name: 'Restore' }).click();
+  await opened(page, /^Backups of shop_cache on h\d$/)
+    .getByRole('button', { name: 'Restore…' })
+    .click();
+  await opened(page, /^Restore shop_cache on h\d$/)
+    .getByRole('button', { name: 'Restore' })
+    .click();
   await page.getByRole('status').getByText('Restored shop_cache').waitFor();
   t.is(await content(), 'monday tuesday\nmonday tuesday / monday');
 });

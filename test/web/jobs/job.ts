@@ -75,7 +75,7 @@ export function row(page: Page, list: string, name: string): Locator {
 }
 
 /** Returns the dialog with this name. */
-export function opened(page: Page, name: string): Locator {
+export function opened(page: Page, name: string | RegExp): Locator {
   return page.getByRole('dialog', { name, exact: true });
 }
 
