@@ -43,6 +43,7 @@ export const RELEASES: readonly Release[] = [
   { commit: '7149fa48', ...ALL_STEPS },
   { commit: 'b0dae96c', ...ALL_STEPS, hasTransfers: true },
   { commit: 'a48e61f88', ...ALL_STEPS, hasTransfers: true },
+  { commit: '6edf94598', ...ALL_STEPS, hasTransfers: true },
 ];
 
 const DATA = 'type=volume,src=data,dst=/data';
