@@ -2,8 +2,11 @@
 // those matched here: io/ directories, composition roots and generated code.
 const roots = ['(^|/)main\\.ts$', '^(agent|manager/server|shared)/[^/]+/open\\.ts$'];
 const edge = [...roots, '/io/', '^shared/gen/'];
-// This core file may import node:path, and nothing else from Node.
-const PATHS = '^agent/settings/paths\\.ts$';
+// Libraries that perform no I/O. Core files may import them.
+const pureLibraries = [
+  '^(node:)?(buffer|path)$',
+  '(^|node_modules/)(@exodus/bytes|lru-cache)(/|$)',
+];
 // The subsystems of each daemon, from top to bottom. test/modules.test.ts checks for cycles between the modules inside them.
 const subsystems = {
   agent: ['cluster', 'api', 'settings', 'builder', 'containers', 'image', 'network', 'host'],
@@ -88,14 +91,8 @@ module.exports = {
     {
       name: 'io-at-the-edge',
       severity: 'error',
-      from: { path: '^(shared|manager|agent|cli)/', pathNot: [...edge, PATHS] },
-      to: { dependencyTypes: ['core', 'npm'] },
-    },
-    {
-      name: 'paths-only-joins',
-      severity: 'error',
-      from: { path: PATHS },
-      to: { dependencyTypes: ['core', 'npm'], pathNot: '^(node:)?path$' },
+      from: { path: '^(shared|manager|agent|cli)/', pathNot: edge },
+      to: { dependencyTypes: ['core', 'npm'], pathNot: pureLibraries },
     },
     {
       name: 'tsyringe-only-in-roots',
