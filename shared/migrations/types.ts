@@ -1,0 +1,47 @@
+import type { StoreObject } from '../gen/shoal/v1/objects.ts';
+
+type Kind = NonNullable<StoreObject['kind']>;
+export type Table = Kind['$case'];
+export type ObjectOf<K extends Table> = { [Each in Kind as Each['$case']]: Each['value'] }[K];
+
+/** The step from the previous format to `format`. */
+export type Migration = Readonly<{
+  format: number;
+  store: StoreMigration;
+  host: HostMigration;
+}>;
+
+/** The part for the replicated store and for restored cluster backups. Every replica runs it, so it must be pure. */
+export type StoreMigration = Readonly<{
+  /** The conversions of one table are applied in this order. */
+  conversions: readonly AnyConversion[];
+  /** Returns the objects to add, such as those of a new table. They exist only once the migration is committed. */
+  create?: (stored: StoredObjects) => StoreObject[];
+}>;
+
+/** Converts one old shape in the objects of one table. */
+export type Conversion<K extends Table> = Readonly<{
+  table: K;
+  /**
+   * Returns the object in the new shape, or the same reference if it already has that shape. It must not throw, modify
+   * its arguments, or change the object's id, name or `meta`.
+   */
+  convert(object: ObjectOf<K>, stored: StoredObjects): ObjectOf<K>;
+  /**
+   * Returns the object in a shape that the previous release stores without loss. Required if the new shape has a field
+   * which that release lacks. The leader applies it to the objects that it writes before the migration is committed.
+   */
+  revert?(object: ObjectOf<K>): ObjectOf<K>;
+}>;
+
+export type AnyConversion = { [K in Table]: Conversion<K> }[Table];
+
+/** The store in the previous format. A conversion runs again whenever something that it has read here changes. */
+export interface StoredObjects {
+  get<K extends Table>(table: K, id: string): ObjectOf<K> | undefined;
+  /** Returns the objects of a table in id order. */
+  all<K extends Table>(table: K): Iterable<ObjectOf<K>>;
+}
+
+/** The part for the files of one host. */
+export type HostMigration = readonly never[];
