@@ -1,5 +1,5 @@
 import { ShoalError } from '../errors.ts';
-import { VERSION } from '../version.ts';
+import { SHOAL_VERSION } from '../version.ts';
 
 /** The format of data that has no format number. */
 export const FIRST_FORMAT = 1;
@@ -12,7 +12,7 @@ export class NewerFormatError extends ShoalError {
   constructor(subject: string, format: number) {
     super(
       'failed-precondition',
-      `${subject} has data format ${format}, but Shoal ${VERSION} supports only formats up to ${CURRENT_FORMAT}: ` +
+      `${subject} has data format ${format}, but Shoal ${SHOAL_VERSION} supports only formats up to ${CURRENT_FORMAT}: ` +
         'nothing was changed; install the version that wrote the data, or a later one',
     );
   }
