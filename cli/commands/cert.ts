@@ -5,7 +5,6 @@ import { printable } from '../../shared/text/text.ts';
 import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { requireSettings } from '../engine/known-settings.ts';
 import { bytesIn } from '../files/io/input-file.ts';
 import { follow } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
@@ -103,7 +102,6 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
       `read the certificate authority's terms of service ${where}, and add --accept-terms`,
     );
   }
-  if (flags.profile) await requireSettings(engine, ACME_PATH, ['Profile']);
   const enabled = await engine.post<{ Directory: string; TermsOfService: string }>(ACME_PATH, {
     Directory: directory,
     Email: email,

@@ -16,7 +16,7 @@ import { inform, printLine, printList, warn } from '../output/io/output.ts';
 import { writePrivateFile } from '../output/io/private-file.ts';
 import { argumentStack } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { releasesOf, requireReleases } from '../stack/history.ts';
+import { releasesOf } from '../stack/history.ts';
 import { importValues, setValues, unsetValues } from './env-change.ts';
 
 export const env = command({
@@ -147,7 +147,6 @@ async function newestSource(
   stack: string,
   hasValues: boolean,
 ): Promise<Readonly<{ source: StackSourceJson; origin: string }>> {
-  await requireReleases(engine, '"shoal env"');
   const [newest] = await releasesOf(engine, stack);
   const none = { source: sourceWith(''), origin: '' };
   if (newest === undefined && hasValues) return none;

@@ -1,10 +1,8 @@
 import { MAX_LOG_TAIL } from '../../shared/docker/api/merged-log.ts';
 import type { TaskLogEntryJson } from '../../shared/docker/api/task-logs.ts';
 import { SeenLines } from '../../shared/model/logging/seen-lines.ts';
-import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { type MergedLog, printMergedLog } from '../logs/io/merged-log.ts';
 import { replicaTasks, selectLogs } from '../logs/io/selection.ts';
 import { taskLineFormatter } from '../logs/task-lines.ts';
@@ -66,9 +64,6 @@ export const logs = command({
     if ((grep ?? exclude) === undefined && (flags['ignore-case'] || flags['fixed-strings'])) {
       throw new UsageError('--ignore-case and --fixed-strings need a pattern: add --grep PATTERN');
     }
-    // An older manager would ignore the parameter.
-    if (exclude !== undefined && !(await clusterFeatures(engine)).has('log-exclusion'))
-      throw unsupportedFlag('--exclude');
     const index = positiveInteger('--index', flags.index);
     const ofReplica = index === 0 ? [] : await replicaTasks(engine, flags, rest, index);
     const tasks = [...(flags.task ?? []), ...ofReplica];

@@ -10,7 +10,6 @@ import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { parseSshTarget } from '../engine/io/ssh.ts';
-import { requiringSupport } from '../engine/io/unsupported-flag.ts';
 import { previewText, statusText, windowText } from '../maintenance/text.ts';
 import { printLine, printOutput } from '../output/io/output.ts';
 import { PASSPHRASE } from './stored-backups.ts';
@@ -152,10 +151,7 @@ export const clusterReboot = command({
         LBDelayMs: LBDelayMs ?? before?.LBDelayMs,
       };
       const Window = window === 'off' ? undefined : changed;
-      await requiringSupport(
-        { 'timeout with --window': TimeoutMs, 'lb-delay': LBDelayMs },
-        engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window }),
-      );
+      await engine.post(MAINTENANCE_PATH, { Action: 'set-window', Window });
       return printLine(
         Window
           ? `nodes that need it reboot during ${windowText(Window)}`
@@ -169,15 +165,12 @@ export const clusterReboot = command({
     const plan = { Kind: 'reboot', Nodes: rest, Force, TimeoutMs, AllowDowntime, LBDelayMs };
     const { previewPlan, warnAboutMemory } = await import('../provision/io/preview.ts');
     if (isDryRun) {
-      const json = await requiringSupport({ 'dry-run': true }, previewPlan(engine, plan));
+      const json = await previewPlan(engine, plan);
       return printOutput(flags, { json, text: previewText(json) });
     }
     await (await upgrades()).warnAboutAutolock(engine);
     await warnAboutMemory(engine, plan);
-    await requiringSupport(
-      { 'allow-downtime': AllowDowntime, 'lb-delay': LBDelayMs },
-      runPlan(engine, plan, detach),
-    );
+    await runPlan(engine, plan, detach);
   },
 });
 
@@ -207,8 +200,7 @@ export const clusterMaintenance = command({
     if (action === undefined) return printOutput(flags, { json: status, text: statusText(status) });
     if (status.Plan === undefined) throw new Error('no upgrade or reboot is in progress');
     if (action !== 'follow') {
-      const change = changePlan(engine, { Action: action, AllowDowntime }, ACTIONS[action]);
-      await requiringSupport({ 'allow-downtime': AllowDowntime }, change);
+      await changePlan(engine, { Action: action, AllowDowntime }, ACTIONS[action]);
     }
     if (!flags.detach) await followPlan(engine, status.Plan.ID, ACTIONS[action]);
   },

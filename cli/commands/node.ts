@@ -5,7 +5,6 @@ import { readLocations } from '../../shared/project/resolve/volume-locations.ts'
 import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group, STALE } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
-import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { updateOnce } from '../follow/io/repeat.ts';
 import { printLine, printList, warn } from '../output/io/output.ts';
 import { nodeRows } from '../output/rows.ts';
@@ -82,10 +81,7 @@ const drain = command({
     const withinMs = deadlineMs(flags.deadline);
     const { ID, Spec } = await engine.get<NodeJson>(`/nodes/${encodeURIComponent(name)}`);
     const allowsDowntime = flags['allow-downtime'] === true;
-    const { previewRemoval, warnAboutMemory } = await import('../provision/io/preview.ts');
-    // A daemon of an earlier release would ignore the field.
-    if (allowsDowntime && !(await previewRemoval(engine, ID)))
-      throw unsupportedFlag('--allow-downtime');
+    const { warnAboutMemory } = await import('../provision/io/preview.ts');
     const [preview] = await warnAboutMemory(engine, {
       Kind: 'removal',
       Nodes: [ID],

@@ -4,7 +4,6 @@ import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { requiringSupport } from '../engine/io/unsupported-flag.ts';
 import { isConflict } from '../follow/io/repeat.ts';
 import { printLine } from '../output/io/output.ts';
 import { rollBackService } from '../service/io/change-service.ts';
@@ -43,8 +42,7 @@ const resume = command({
   async run({ engine, flags, rest }) {
     if (!flags['allow-downtime'])
       return printLine(`resumed the update of ${await sendAction(engine, rest, 'resume')}`);
-    const request = sendAction(engine, rest, 'allow-downtime');
-    const name = await requiringSupport({ 'allow-downtime': true }, request);
+    const name = await sendAction(engine, rest, 'allow-downtime');
     printLine(`the update of ${name} continues, even if that causes downtime`);
   },
 });

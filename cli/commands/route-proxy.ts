@@ -1,6 +1,5 @@
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Values } from '../command-line/command.ts';
-import { requireSettings } from '../engine/known-settings.ts';
 import { printOutput } from '../output/io/output.ts';
 
 const PATH = '/cluster/ingress';
@@ -91,7 +90,6 @@ export const proxyUpdate = command({
   ],
   async run({ engine, flags }) {
     const changed = changedSettings(flags, await engine.get<Settings>(PATH));
-    await requireSettings(engine, PATH, Object.keys(changed));
     await engine.post(PATH, changed);
     const settings = await engine.get<Settings>(PATH);
     printOutput(flags, { json: settings, text: settingsText(settings) });

@@ -24,7 +24,6 @@ import {
   historyText,
   pruneReleases,
   releasesOf,
-  requireReleases,
 } from '../stack/history.ts';
 import { CONFLICT_FLAGS, fileChoicesOf, LOAD_FLAGS } from '../stack/load/flags.ts';
 import type { NameCheck } from '../stack/load/load.ts';
@@ -190,7 +189,6 @@ const history = command({
   examples: ['shoal stack history', 'shoal stack history shop'],
   async run({ engine, flags, rest }) {
     const stack = oneArgument(rest, 'a stack name');
-    await requireReleases(engine, '"stack history"');
     const releases = await releasesOf(engine, stack);
     if (releases.length === 0) {
       await servicesOf(engine, stack);
@@ -252,7 +250,6 @@ const cancel = command({
   examples: ['shoal stack cancel shop'],
   async run({ engine, flags, rest }) {
     const stack = oneArgument(rest, 'a stack name');
-    await requireReleases(engine, '"stack cancel"');
     const release = await cancelRelease(engine, stack);
     printOutput(flags, { json: release, text: cancelText(release) });
   },
@@ -275,7 +272,6 @@ const prune = command({
     const { keep = '2' } = flags;
     if (!/^[1-9]\d{0,5}$/.test(keep))
       throw new UsageError(`invalid --keep "${keep}": expected a positive number`);
-    await requireReleases(engine, '"stack prune"');
     const json = await pruneReleases(engine, stack, Number(keep));
     const count = `${json.Removed} ${json.Removed === 1 ? 'release' : 'releases'}`;
     printOutput(flags, { json, text: `removed ${count} of stack ${stack}\n` });

@@ -2,29 +2,11 @@
 
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
-import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { changesText, stackPath } from '../../shared/project/steps/release.ts';
 import { stateText, verdictRemarks } from '../../shared/project/verdict/text.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type Engine, EngineError, isUnknownRoute } from '../engine/io/engine.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { table } from '../terminal/table.ts';
-
-/** Returns the error for a feature that needs releases, on a cluster that has none. */
-export function withoutReleases(feature: string): Error {
-  return new Error(
-    `cannot use ${feature}: stack releases require Shoal 0.3.0 on all managers. Upgrade them first`,
-  );
-}
-
-/** Returns the cluster's features, and throws if it has no releases. */
-export async function requireReleases(
-  engine: Engine,
-  feature: string,
-): Promise<ReadonlySet<string>> {
-  const features = await clusterFeatures(engine);
-  if (!features.has('stack-releases')) throw withoutReleases(feature);
-  return features;
-}
 
 /** Returns the retained releases of a stack, newest first. */
 export function releasesOf(engine: Engine, stack: string): Promise<ReleaseJson[]> {
@@ -33,13 +15,7 @@ export function releasesOf(engine: Engine, stack: string): Promise<ReleaseJson[]
 
 /** Ends the release in progress, and returns it. */
 export function cancelRelease(engine: Engine, stack: string): Promise<ReleaseJson> {
-  return engine
-    .post<ReleaseJson>(`${stackPath(stack)}/cancel`, {})
-    .catch(
-      ifOutdated(
-        'cannot use "stack cancel": upgrade all managers first, or end the release with another deployment or a rollback',
-      ),
-    );
+  return engine.post<ReleaseJson>(`${stackPath(stack)}/cancel`, {});
 }
 
 /** Removes all but the newest `keep` releases and successful releases. */
@@ -48,18 +24,7 @@ export function pruneReleases(
   stack: string,
   keep: number,
 ): Promise<Readonly<{ Removed: number }>> {
-  return engine
-    .post<{ Removed: number }>(`${stackPath(stack)}/prune?keep=${keep}`, {})
-    .catch(ifOutdated('cannot use "stack prune": upgrade all managers first'));
-}
-
-/** Returns an error handler that throws `message` if the daemon or the leader lacks a call. */
-function ifOutdated(message: string): (error: unknown) => never {
-  return (error) => {
-    const isOutdated =
-      isUnknownRoute(error) || (error instanceof EngineError && error.status === 501);
-    throw isOutdated ? new Error(message, { cause: error }) : error;
-  };
+  return engine.post<{ Removed: number }>(`${stackPath(stack)}/prune?keep=${keep}`, {});
 }
 
 /** Formats the output of `stack cancel`. */

@@ -14,7 +14,7 @@ import {
 import { removeStack } from '../../shared/project/steps/apply.ts';
 import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type Engine, isNotFound } from '../engine/io/engine.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { follow } from '../follow/io/follow.ts';
 import { isOutage, repeat } from '../follow/io/repeat.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
@@ -31,9 +31,7 @@ export async function removeKeepingData(engine: Engine, stack: string): Promise<
   const warnings = await incompleteDataWarnings(engine, filter, 'removal');
   // Only the services show which volumes are external, so the list is read first.
   const data = await readData(engine, stack, 'names').catch((error: unknown) => {
-    // Docker and earlier versions of Shoal do not have this route.
-    if (!isNotFound(error))
-      warnings.push(`cannot list the volumes that are kept: ${messageOf(error)}`);
+    warnings.push(`cannot list the volumes that are kept: ${messageOf(error)}`);
     return undefined;
   });
   const history = await historyLines(engine, stack);

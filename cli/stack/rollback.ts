@@ -7,13 +7,11 @@ import { previewRollback, type RollbackBody } from '../../shared/project/preview
 import { readPlan } from '../../shared/project/preview/read-plan.ts';
 import { type FileChoices, prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { unsupportedFlag } from '../engine/io/unsupported-flag.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { asLines, type Styled } from '../terminal/styled.ts';
 import { type Consent, planText, printPlan, reviewPlan } from './ask/review.ts';
 import { differenceText } from './diff.ts';
-import { requireReleases } from './history.ts';
 import { type FollowOptions, followRelease } from './release/follow.ts';
 import { startRollback } from './release/start.ts';
 import { report } from './report/report.ts';
@@ -45,12 +43,7 @@ async function planAndAsk(
     fileChoices,
   }: Options,
 ): Promise<RollbackBody> {
-  const features = await requireReleases(engine, '"stack rollback"');
-  if (given.KeepData && !features.has('data-carries')) throw unsupportedFlag('--keep-data');
-  const body = {
-    ...given,
-    ...(features.has('release-plans') && { AllowDestructive: allowDestructive }),
-  };
+  const body = { ...given, AllowDestructive: allowDestructive };
   const { release, change, refusals, binds } = await repeat(
     () => previewRollback(engine, stack, body, fileChoices),
     {
@@ -68,7 +61,6 @@ async function planAndAsk(
   const refused = refusedFindings(findings, facts, body.AllowEmptyVolumes ?? false);
   const consent = { yes, 'allow-destructive': allowDestructive };
   const trial = async (allowsDowntime: boolean) => {
-    if (!features.has('data-carries')) return [unsupportedFlag('--keep-data').message];
     const kept = { ...body, KeepData: true, ...(allowsDowntime && { AllowDowntime: true }) };
     return (await previewRollback(engine, stack, kept, fileChoices)).refusals;
   };
@@ -85,8 +77,7 @@ export async function rollbackDifference(
   stack: string,
   to: number,
 ): Promise<Readonly<{ json: object; text: Styled; notes: readonly string[] }>> {
-  const features = await requireReleases(engine, '--release');
-  const body = { To: to, ...(features.has('release-plans') && { AllowDestructive: false }) };
+  const body = { To: to, AllowDestructive: false };
   const { release, steps, change, binds } = await previewRollback(engine, stack, body);
   const difference = await compareSpecs(engine, stack, change, [release.RollbackTo]);
   const findings = [...(await readPlan(engine, change)).findings, ...binds.findings];

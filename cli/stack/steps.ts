@@ -2,10 +2,9 @@ import { messageOf } from '../../shared/errors.ts';
 import { applyStep } from '../../shared/project/steps/apply.ts';
 import { changesService } from '../../shared/project/steps/release.ts';
 import type { Step } from '../../shared/project/steps/steps.ts';
-import { isLegacyClusterWarning } from '../../shared/reasons/legacy.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { createOnce } from '../follow/io/repeat.ts';
-import { printLine, warn } from '../output/io/output.ts';
+import { printLine } from '../output/io/output.ts';
 
 /** How each kind of step is named in a preview, and while it runs. */
 export const STEP_LABELS: Readonly<Record<Step['kind'], readonly [will: string, doing: string]>> = {
@@ -31,10 +30,7 @@ export async function runStep(
   if (isShown) printLine(`${STEP_LABELS[step.kind][1]} ${step.name}`);
   try {
     const apply = () => applyStep(engine, step, false);
-    const response = await (changesService(step) ? apply() : createOnce(apply));
-    // Print only the warnings about images and routes. Warnings about the Compose file were printed before the deployment.
-    for (const warning of response?.Warnings ?? [])
-      if (isLegacyClusterWarning(warning)) warn(warning);
+    await (changesService(step) ? apply() : createOnce(apply));
   } catch (error) {
     throw new Error(`cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${messageOf(error)}`, {
       cause: error,

@@ -242,11 +242,6 @@ export function isLegacyDrill(warnings: readonly string[]): boolean {
   return warnings.some((text) => text.startsWith('this cluster is a drill.'));
 }
 
-/** Reports whether a daemon without stack releases warns about an image or a route, and not about the spec itself. */
-export function isLegacyClusterWarning(text: string): boolean {
-  return /^(image|proxy on|host name) /.test(text);
-}
-
 /** Returns the warning in which an earlier leader has recorded why an undo omits a service. */
 export function legacyOmission(warnings: readonly string[], service: string): string {
   return warnings.findLast((text) => text.startsWith(`${service} `)) ?? '';

@@ -997,7 +997,8 @@ function nextState(task: Task): TaskState | undefined {
   const state = task.status?.state ?? TaskState.NEW;
   if (state < TaskState.ASSIGNED || isTerminal(state)) return undefined;
   if (!isWanted(task.desiredState)) return TaskState.SHUTDOWN;
-  if (state === TaskState.RUNNING) return undefined;
+  if (state === TaskState.RUNNING)
+    return task.spec?.container?.image.startsWith('finishing') ? TaskState.COMPLETE : undefined;
   if (task.spec?.container?.image.startsWith('missing')) return TaskState.REJECTED;
   if (state < TaskState.READY) return TaskState.READY;
   if (task.desiredState !== TaskState.RUNNING) return undefined;

@@ -36,7 +36,7 @@ export async function buildImage(
 
 /**
  * Builds the image of a service on the daemon, after uploading the changes of its contexts. Returns its reference, followed
- * by those in the repositories `also`, unless the daemon is older than 0.5.0.
+ * by those in the repositories `also`.
  */
 export async function buildOnCluster(
   engine: Engine,
@@ -64,7 +64,7 @@ export async function buildOnCluster(
 }
 
 /** Reports whether a build has options that only `BuildInputsJson` can express. */
-export function hasInputs({ secrets, contexts, noCacheStages }: BuildOptions): boolean {
+function hasInputs({ secrets, contexts, noCacheStages }: BuildOptions): boolean {
   return secrets.length + Object.keys(contexts).length + noCacheStages.length > 0;
 }
 
@@ -95,24 +95,6 @@ function tooLarge(directory: string): Error {
   return new Error(
     `build context ${directory} does not fit in the manager's cache, which a build with secrets, additional contexts or no_cache_filter requires: exclude files with .dockerignore, or use --build-on local`,
   );
-}
-
-/** Like `buildOnCluster`, but only with Docker's routes, for daemons older than 0.3.0. */
-export async function buildAndPin(
-  engine: Engine,
-  repository: string,
-  options: BuildOptions,
-  log: BuildLog,
-): Promise<string> {
-  const id = await buildImage(engine, options, log);
-  const tag = id.replace('sha256:', '').slice(0, 12);
-  const query = new URLSearchParams({ repo: repository, tag });
-  await engine.post(`/images/${id}/tag?${query}`);
-  const name = `${repository}:${tag}`;
-  const { Descriptor } = await engine.get<{ Descriptor: { digest: string } }>(
-    `/distribution/${name}/json`,
-  );
-  return `${name}@${Descriptor.digest}`;
 }
 
 function queryOf(options: BuildOptions, dockerfile: Dockerfile): URLSearchParams {

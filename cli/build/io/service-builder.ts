@@ -1,19 +1,14 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  MAX_ALSO,
-  MISSING_PATH,
-  type MissingContentJson,
-  type ServiceImageQuery,
-} from '../../../shared/docker/api/service-images.ts';
+import { MAX_ALSO, type ServiceImageQuery } from '../../../shared/docker/api/service-images.ts';
 import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
-import { type Engine, isNotFound } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { warn } from '../../output/io/output.ts';
 import type { BuildOptions, BuildPlace } from '../build-options.ts';
 import { nodePlatforms } from '../node-platform.ts';
-import { buildAndPin, buildOnCluster, hasInputs } from './build.ts';
+import { buildOnCluster } from './build.ts';
 import { type BuildLog, FULL_LOG } from './build-log.ts';
 import { uploadImage } from './image-upload.ts';
 import { LocalDocker, localName } from './local-docker.ts';
@@ -28,9 +23,6 @@ export type ServiceBuilder = (
   log?: BuildLog,
 ) => Promise<string[]>;
 
-/** The build features of a daemon: only Docker's routes, uploads (0.3.0), or also `BuildInputsJson` (0.4.0). */
-type Support = 'docker' | 'uploads' | 'inputs';
-
 /**
  * Returns the builder for the value of `--build-on`. The cluster removes a disposable image when no service or release
  * needs it.
@@ -44,7 +36,6 @@ export function serviceBuilder(
     repo,
     ...(isDisposable && { disposable: '1' }),
   });
-  let supported: Support | undefined;
   /** Maps the images of earlier local builds, as contexts, to their names in the local Docker. */
   const localContexts = new Map<string, string>();
   /** Returns the references for at least the first repository. */
@@ -53,23 +44,11 @@ export function serviceBuilder(
     given: BuildOptions,
     log: BuildLog,
   ): Promise<string[]> => {
-    supported ??= await supportOf(engine);
     const options = {
       ...given,
       platforms: await preferredPlatforms(engine, given.platforms, place),
     };
-    if (place === 'cluster') {
-      if (hasInputs(options) && supported !== 'inputs') {
-        throw new Error(
-          'build secrets, additional contexts and no_cache_filter require Shoal 0.4.0 on the manager: upgrade the cluster, or use --build-on local',
-        );
-      }
-      return supported === 'docker'
-        ? [await buildAndPin(engine, repository, options, log)]
-        : buildOnCluster(engine, nameOf(repository), also, options, log);
-    }
-    if (supported === 'docker')
-      throw new Error('--build-on local requires Shoal 0.3.0 on the manager: upgrade the cluster');
+    if (place === 'cluster') return buildOnCluster(engine, nameOf(repository), also, options, log);
     const contexts = Object.fromEntries(
       Object.entries(options.contexts).map(([name, url]) => [name, localContexts.get(url) ?? url]),
     );
@@ -135,14 +114,4 @@ async function clusterPlatform(engine: Engine, repository: string): Promise<stri
     );
   }
   return first;
-}
-
-async function supportOf(engine: Engine): Promise<Support> {
-  try {
-    const { BuildInputs } = await engine.post<MissingContentJson>(MISSING_PATH, {});
-    return BuildInputs ? 'inputs' : 'uploads';
-  } catch (error) {
-    if (isNotFound(error)) return 'docker';
-    throw error;
-  }
 }

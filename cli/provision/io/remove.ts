@@ -12,7 +12,6 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { ifUnsupported } from '../../engine/io/problems.ts';
 import { resolveTarget } from '../../engine/io/resolve-target.ts';
 import { parseSshTarget, sshAddress } from '../../engine/io/ssh.ts';
-import { unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, printNote, reasonPrinter, warn } from '../../output/io/output.ts';
@@ -114,14 +113,14 @@ export async function checkRemovable(
   engine: Engine,
   node: NodeJson,
   reference: string,
-  { context, allowDowntime }: Pick<RemoveOptions, 'context' | 'allowDowntime'>,
+  { context }: Pick<RemoveOptions, 'context'>,
 ): Promise<void> {
   const { managers = [], tie } = context === undefined ? {} : requireContext(context);
   const { Swarm } = await engine.get<InfoJson>('/info');
   if (context === undefined && Swarm.NodeID === node.ID) throw ownDaemonError(node);
   const candidates = addressesToTry(node, reference, managers, addressesOfNode(tie, node.ID));
   const access = { engine, connected: engine, candidates };
-  await checkBeforeDrain(access, node, { force: false, allowDowntime }, () => true);
+  await checkBeforeDrain(access, node, { force: false }, () => true);
 }
 
 /**
@@ -131,12 +130,10 @@ export async function checkRemovable(
 async function checkBeforeDrain(
   { engine, connected, candidates }: Access,
   node: NodeJson,
-  { force, allowDowntime }: Pick<RemoveOptions, 'force' | 'allowDowntime'>,
+  { force }: Pick<RemoveOptions, 'force'>,
   isReplaceable: (replicatedVolume: string) => boolean,
 ): Promise<() => Promise<string[]>> {
   const preview = await previewRemoval(engine, node.ID, force ? FORCED_INVENTORY_MS : INVENTORY_MS);
-  // A daemon of an earlier release would ignore the field.
-  if (allowDowntime && preview === undefined) throw unsupportedFlag('--allow-downtime');
   const inventory = preview?.loss?.Inventory;
   if (inventory !== undefined) {
     const facts = { hostname: hostnameOf(node), isReplaceable };

@@ -151,7 +151,7 @@ export async function resolveProject(
     const conversion = { meaningOf, live: current, builds, images, isUnbuilt: !built, check };
     return converter.convert(project, conversion);
   };
-  const meanings = await chooseMeanings({ stack, live: specs, features, acceptChanges }, convert);
+  const meanings = await chooseMeanings({ stack, live: specs, acceptChanges }, convert);
   const project = projectOf(meanings.meaningOf);
   const resolve = async (current: readonly ServiceJson[], built?: ReadonlyMap<string, string>) => {
     const specs = specsOf(current);

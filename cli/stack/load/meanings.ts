@@ -2,7 +2,6 @@ import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import {
   ALL_COMPOSE,
-  LIFECYCLE_GATE,
   type Meaning,
   type MeaningOf,
   meaningOfSpec,
@@ -10,7 +9,6 @@ import {
 import { meaningDifference } from '../../../shared/project/compose/meaning-difference.ts';
 import type { Stack } from '../../../shared/project/compose/stack.ts';
 import { imageVolumePaths } from '../../../shared/project/resolve/image-volumes.ts';
-import { FEATURES, VERSION_GATES } from '../../../shared/version-gates/table.ts';
 
 /** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */
 export type HeldChange = Readonly<{ service: string; changes: readonly string[] }>;
@@ -25,42 +23,26 @@ export type Meanings = Readonly<{
 type Situation = Readonly<{
   stack: string;
   live: readonly ServiceSpecJson[];
-  /** The cluster's open version gates. */
-  features: ReadonlySet<string>;
   acceptChanges: boolean;
 }>;
 
 type Convert = (meaningOf: MeaningOf) => Promise<Stack>;
 
-/** The release that added the service options on which the meaning `compose-0.3` depends. */
-const FIRST_COMPOSE_VERSION = '0.3.0';
-
 const NOTHING_HELD: Meanings = { meaningOf: ALL_COMPOSE, held: [], notes: [] };
 
 /**
  * Chooses the meaning of each service. A deployed service keeps its meaning if a newer one would give a different spec.
- * A new service gets the newest meaning that the cluster supports. `convert` converts the whole project and must not
+ * A new service gets the newest meaning. `convert` converts the whole project and must not
  * change the cluster.
  */
 export async function chooseMeanings(
-  { stack, live, features, acceptChanges }: Situation,
+  { stack, live, acceptChanges }: Situation,
   convert: Convert,
 ): Promise<Meanings> {
-  const supported = supportedMeaning(features);
-  if (acceptChanges && supported === 'swarm') {
-    throw new Error(
-      `--accept-changes requires Shoal ${FIRST_COMPOSE_VERSION} on all nodes: finish the upgrade first`,
-    );
-  }
   const deployed = new Map(live.map((spec) => [spec.Name, meaningOfSpec(spec)]));
-  if (supported === 'compose' && (acceptChanges || [...deployed.values()].every(isNewest)))
-    return NOTHING_HELD;
-  const current: MeaningOf = (service) => {
-    const meaning = deployed.get(`${stack}_${service}`) ?? supported;
-    return acceptChanges && !isNewest(meaning) ? supported : meaning;
-  };
-  const hasSwarm =
-    !acceptChanges && (supported === 'swarm' || [...deployed.values()].includes('swarm'));
+  if (acceptChanges || [...deployed.values()].every(isNewest)) return NOTHING_HELD;
+  const current: MeaningOf = (service) => deployed.get(`${stack}_${service}`) ?? 'compose';
+  const hasSwarm = [...deployed.values()].includes('swarm');
   // A newer meaning can need more, such as responses from the nodes. Its failure must not prevent a deployment that
   // works without it.
   const newest = await convert(ALL_COMPOSE).catch(messageOf);
@@ -81,18 +63,10 @@ export async function chooseMeanings(
   const held = kept.services
     .map((spec): HeldChange => ({ service: spec.Name, changes: changesOf(spec) }))
     .filter(({ changes }) => changes.length > 0);
-  return { meaningOf, held, notes: held.length > 0 ? [heldNote(held, supported)] : [] };
+  return { meaningOf, held, notes: held.length > 0 ? [heldNote(held)] : [] };
 }
 
 const isNewest = (meaning: Meaning) => meaning === 'compose';
-
-function supportedMeaning(features: ReadonlySet<string>): Meaning {
-  const hasCompose = FEATURES.every(
-    (feature) => VERSION_GATES[feature].since !== FIRST_COMPOSE_VERSION || features.has(feature),
-  );
-  if (!hasCompose) return 'swarm';
-  return features.has(LIFECYCLE_GATE) ? 'compose' : 'compose-0.3';
-}
 
 /**
  * Returns the meanings in which `compose-0.3` replaces `swarm` for the services whose specs do not change. No service
@@ -129,15 +103,13 @@ function changesTo(newer: Stack, spec: ServiceSpecJson, stack: string): readonly
 }
 
 /** Returns a warning with one line for each change, which names all services that the change applies to. */
-function heldNote(held: readonly HeldChange[], supported: Meaning): string {
-  const { since } = VERSION_GATES[LIFECYCLE_GATE];
-  const remedy = isNewest(supported) ? '' : `upgrade all nodes to Shoal ${since} and `;
+function heldNote(held: readonly HeldChange[]): string {
   const lines = [...new Set(held.flatMap(({ changes }) => changes))].map((change) => {
     const services = held.filter(({ changes }) => changes.includes(change));
     return `  ${services.map(({ service }) => service).join(', ')}: ${change}`;
   });
   return [
-    `these services keep settings that differ from the Compose meaning of the file. To apply the following changes, ${remedy}deploy with --accept-changes:`,
+    `these services keep settings that differ from the Compose meaning of the file. To apply the following changes, deploy with --accept-changes:`,
     ...lines,
   ].join('\n');
 }

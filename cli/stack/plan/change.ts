@@ -50,8 +50,6 @@ export type StackChange = Readonly<{
   stack: string;
   /** Whether the stack has no services yet. */
   isNew: boolean;
-  /** Whether all managers support releases. */
-  hasReleases: boolean;
   /** Whether a release converts its volumes itself. Otherwise the client does that first. */
   hasReleaseConversions: boolean;
   /** Whether a release stores a verdict. */
@@ -107,7 +105,6 @@ export async function stackChange(
   const { stack, prune, source, project, features, specs, wanted, replication, isBuilt } = loaded;
   const { meaningOf, held } = loaded.meanings;
   const { storage } = wanted;
-  const hasReleases = features.has('stack-releases');
   const desired = desiredFiles(wanted, project, bytesIn);
   // These reads are independent, and each takes a round trip.
   const [networks, files, shipped, liveVolumes, states, releases, elsewhere] = await Promise.all([
@@ -116,7 +113,7 @@ export async function stackChange(
     shipmentSteps(engine, stack, storage.shipments),
     wanted.volumes.length > 0 ? clusterVolumes(engine) : [],
     readRerunStates(engine, wanted, specs),
-    hasReleases && isBuilt ? releasesOf(engine, stack) : [],
+    isBuilt ? releasesOf(engine, stack) : [],
     specs.length === 0 ? formerStackFindings(servicesIn(engine), source, stack) : [],
   ]);
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
@@ -161,7 +158,6 @@ export async function stackChange(
   return {
     stack,
     isNew: specs.length === 0,
-    hasReleases,
     hasReleaseConversions: features.has('release-conversions'),
     hasVerdicts: features.has('release-verdicts'),
     newest: releases[0],

@@ -3,7 +3,6 @@ import type { Finding } from '../../../shared/project/plan/findings.ts';
 import {
   type CheckApi,
   checkSteps,
-  clusterFeatures,
   orderedSteps,
 } from '../../../shared/project/steps/check-steps.ts';
 import {
@@ -17,7 +16,6 @@ import { unappliedRefusals } from '../../../shared/project/verdict/inputs.ts';
 import { isOutsideError, missingFile, missingNetwork } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { requiringSupport, unsupportedFlag } from '../../engine/io/unsupported-flag.ts';
 import type { Consent } from '../ask/review.ts';
 import { releasesOf } from '../history.ts';
 import type { DeployOptions } from '../options.ts';
@@ -40,9 +38,6 @@ export async function checkChange(
   options: CheckOptions = {},
 ): Promise<CheckedChange> {
   const keepsData = options.consent?.['keep-data'];
-  // An older leader would ignore the field, and start the services without their data.
-  if (keepsData && !(await clusterFeatures(engine)).has('data-carries'))
-    throw unsupportedFlag('--keep-data');
   const check = managersCheck(engine, change, options);
   const facts = check.then((result) => result.facts);
   const [{ refusals, warnings = [] }, findings] = await Promise.all([
@@ -59,8 +54,6 @@ export async function checkChange(
 /** Returns the dry run of a deployment with `--keep-data`. */
 export function copyTrial(engine: Engine, change: StackChange, options: CheckOptions): CopyTrial {
   return async (allowsDowntime) => {
-    if (!(await clusterFeatures(engine)).has('data-carries'))
-      return [unsupportedFlag('--keep-data').message];
     const consent = { ...options.consent, 'keep-data': true };
     const allowDowntime = allowsDowntime || options.allowDowntime;
     return (await managersCheck(engine, change, { ...options, consent, allowDowntime })).refusals;
@@ -72,13 +65,13 @@ async function managersCheck(
   change: StackChange,
   { expiresInMs, allowDowntime, allowSharedVolumes, consent }: CheckOptions,
 ): Promise<Pick<ReleaseCheck, 'refusals'> & Partial<ReleaseCheck>> {
-  const { stack, steps, needs, services, hasReleases, foreignVolumes } = change;
+  const { stack, steps, needs, services, foreignVolumes } = change;
   const plan = planFields(change, consent);
   const request = { steps, services, expiresInMs, allowSharedVolumes, allowDowntime, plan };
   // The two checks run together. The result or error of the second one counts only if no step is refused.
   const api = withSharedReads(engine);
   const ofSteps = checkSteps(api, orderedSteps(steps, needs));
-  const ofRelease = hasReleases ? checkRelease(api, stack, request) : undefined;
+  const ofRelease = checkRelease(api, stack, request);
   await Promise.allSettled([ofSteps, ofRelease]);
   const refused = await ofSteps;
   const refusals = refused.map(({ step, message }) =>
@@ -86,7 +79,7 @@ async function managersCheck(
       `cannot ${STEP_LABELS[step.kind][0]} ${step.name}: ${withRemedy(step, message)}${pruneAdvice(change, step)}`,
     ),
   );
-  if (hasReleases && refused.length > 0 && refused.every(({ step }) => pruneAdvice(change, step))) {
+  if (refused.length > 0 && refused.every(({ step }) => pruneAdvice(change, step))) {
     // The same message names what else the suggested command would need.
     const removals = change.leftOver.map(({ Name: name }): Step => ({ kind: 'remove', name }));
     const pruned = await checkRelease(engine, stack, {
@@ -95,10 +88,10 @@ async function managersCheck(
     });
     refusals.push(...pruned.refusals.map((refusal) => `With --prune: ${refusal}`));
   }
-  if (refusals.length > 0 || ofRelease === undefined) return { refusals };
+  if (refusals.length > 0) return { refusals };
   if (foreignVolumes.length > 0 && (expiresInMs ?? (await releasesOf(engine, stack))[0]?.ExpiresAt))
     return { refusals: foreignVolumes.map((volume) => foreignVolumeText(stack, volume)) };
-  return requiringSupport({ 'allow-shared-volumes': allowSharedVolumes }, ofRelease);
+  return ofRelease;
 }
 
 /** Both checks need each changed service, which is therefore read only once. */

@@ -39,7 +39,6 @@ export type PlanInput = Readonly<{
 
 type Deployment = Readonly<{
   stack: string;
-  hasReleases: boolean;
   steps: readonly Step[];
   builds: readonly ComposeBuild[];
   planInput: PlanInput;
@@ -107,9 +106,9 @@ export async function findingsOf(
 
 async function readClusterFacts(
   engine: Engine,
-  { stack, hasReleases, steps, planInput }: Deployment,
+  { stack, steps, planInput }: Deployment,
 ): Promise<Facts> {
-  const hasHistory = hasReleases && steps.some(({ kind }) => kind === 'update');
+  const hasHistory = steps.some(({ kind }) => kind === 'update');
   return {
     storage: await readStorageStates(engine, planInput.transition, planInput.facts),
     earlierSpecs: hasHistory ? await readEarlierSpecs(engine, stack, planInput.networks) : [],

@@ -1,8 +1,6 @@
 // Step 3 of a deployment computes its steps and its plan, and has the managers check them.
 
 import type { Engine } from '../../engine/io/engine.ts';
-import { warn } from '../../output/io/output.ts';
-import { withoutReleases } from '../history.ts';
 import type { LoadedStack } from '../load/load.ts';
 import type { DeployOptions } from '../options.ts';
 import { type StackChange, stackChange } from './change.ts';
@@ -25,19 +23,13 @@ export async function plan(
   });
   printNotes(due, change.standingNotes, process.stderr.isTTY && !isVerbose);
   options.onSteps();
-  checkReleaseOptions(change, options);
+  checkExpiry(change, options);
   return { change, ...(await checkChange(engine, change, options)) };
 }
 
-/** Rejects the options that the release would be refused for, before anything is created. */
-function checkReleaseOptions(
-  { stack, hasReleases, isNew, newest }: StackChange,
-  { atomic, expiresInMs, note }: DeployOptions,
-): void {
-  if (!hasReleases) {
-    if (atomic || expiresInMs) throw withoutReleases(atomic ? '--atomic' : '--expires');
-    if (note) warn('the note is not recorded, because not all managers support stack releases');
-  } else if (expiresInMs && !isNew && !newest?.ExpiresAt) {
+/** Rejects an expiry that the release would be refused for, before anything is created. */
+function checkExpiry({ stack, isNew, newest }: StackChange, { expiresInMs }: DeployOptions): void {
+  if (expiresInMs && !isNew && !newest?.ExpiresAt) {
     throw new Error(`stack ${stack} is permanent, so it cannot expire: use another name`);
   }
 }

@@ -13,7 +13,7 @@ import { removeUnused } from '../secrets/versions.ts';
 import { startFileChecks } from './file-checks.ts';
 import { followRelease } from './follow.ts';
 import { startDeployment } from './start.ts';
-import { changeServices } from './without-release.ts';
+import { finishUnchanged } from './unchanged.ts';
 
 /** Also removes outdated secrets and configs, unless the deployment has failed or is detached. */
 export async function release(
@@ -34,10 +34,7 @@ export async function release(
   const ended = recorded && (await withFileChecks(followRelease(engine, recorded, following)));
   const [[newest] = []] =
     ended === undefined
-      ? await Promise.all([
-          change.hasReleases ? releasesOf(engine, stack) : [],
-          changeServices(engine, change, options),
-        ])
+      ? await Promise.all([releasesOf(engine, stack), finishUnchanged(engine, change, options)])
       : [];
   for (const { kind, objects } of options.detach ? [] : change.outdated)
     await removeUnused(engine, kind, objects);
@@ -45,7 +42,7 @@ export async function release(
   return { stack, ended, newest: change.binds.restarts.length > 0 ? undefined : newest };
 }
 
-/** Returns undefined if the cluster has no releases, or if the stack already matches its newest release. */
+/** Returns undefined if the stack already matches its newest release. */
 async function recordRelease(
   engine: Engine,
   { change, findings }: Planned,
@@ -53,8 +50,8 @@ async function recordRelease(
 ): Promise<ReleaseJson | undefined> {
   const { timeoutMs, note, expiresInMs, allowDowntime, allowSharedVolumes } = options;
   const atomic = options.unattended?.isAtomic(change) ?? options.atomic;
-  const { stack, hasReleases, newest, steps, services, needs, source } = change;
-  if (!hasReleases || (services.length === 0 && !steps.some(changesService))) return undefined;
+  const { stack, newest, steps, services, needs, source } = change;
+  if (services.length === 0 && !steps.some(changesService)) return undefined;
   options.signal.throwIfAborted();
   const { Release, Warnings } = await startDeployment(engine, stack, newest?.Number ?? 0, {
     ...{ steps, services, needs, source, note, atomic, expiresInMs, allowDowntime, timeoutMs },

@@ -2,7 +2,6 @@ import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import { changeLocation, readLocations } from '../../../shared/project/resolve/volume-locations.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { requiringSupport } from '../../engine/io/unsupported-flag.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { followMoves } from './follow-moves.ts';
@@ -23,10 +22,7 @@ export async function moveRecorded(
 ): Promise<readonly VolumeLocationJson[]> {
   const { ID, Volume } = record;
   const AllowDowntime = allowDowntime || undefined;
-  const all = await requiringSupport(
-    { 'allow-downtime': AllowDowntime },
-    requestMove(engine, record, to, AllowDowntime),
-  );
+  const all = await requestMove(engine, record, to, AllowDowntime);
   const own = (locations: readonly VolumeLocationJson[]) => locations.find((one) => one.ID === ID);
   const moveId = own(all)?.Move?.ID;
   const follow = (isDone: (now: VolumeLocationJson | undefined) => boolean, until?: AbortSignal) =>

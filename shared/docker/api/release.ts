@@ -184,10 +184,10 @@ export type PlanFactsJson = Readonly<{
   DeniedSources?: readonly string[];
 }>;
 
-/** The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`. */
+/** The response of `POST /stacks/{name}/check`. */
 export type ReleaseCheckJson = Readonly<{
   Refusals: readonly string[];
-  Warnings?: readonly string[];
+  Warnings: readonly string[];
   /** Present if the request has `AllowDestructive`. */
   Facts?: PlanFactsJson;
 }>;

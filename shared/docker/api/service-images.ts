@@ -16,11 +16,11 @@ export type ServiceImageQuery = Readonly<{ repo: string; disposable?: '1' }>;
 /** The diff IDs of layers and the digests of context chunks that a client asks for, or that the host lacks. */
 export type ContentListJson = Readonly<{ Layers: readonly string[]; Chunks: readonly string[] }>;
 
-/** The response of `MISSING_PATH`. `BuildInputs` is set if the host accepts `BuildInputsJson`. */
+/** The response of `MISSING_PATH`. */
 export type MissingContentJson = ContentListJson &
   Readonly<{
-    /** Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`. */
-    BuildInputs?: true;
+    /** Builds accept `Secrets`, `Contexts` and `NoCacheStages`. Clients of version 0.7.0 require this field. */
+    BuildInputs: true;
   }>;
 
 /**

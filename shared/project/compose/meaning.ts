@@ -20,9 +20,6 @@ export type MeaningOf = (service: string) => Meaning;
 
 export const ALL_COMPOSE: MeaningOf = () => 'compose';
 
-/** The version gate that the meaning `compose` requires. The dashboard cannot import the table of gates. */
-export const LIFECYCLE_GATE = 'compose-lifecycle';
-
 /**
  * Returns the meaning with which a spec was converted. The labels are part of the spec, so a rollback restores them and
  * `docker stack deploy` removes them, together with the settings that they describe.

@@ -28,7 +28,6 @@ type Submission = Pick<
   | 'needs'
   | 'source'
   | 'adoptions'
-  | 'hasReleases'
   | 'ownVolumes'
   | 'pendingValues'
 >;
@@ -75,9 +74,9 @@ async function checkEdit(
   edit: Submission,
   choices: Choices,
 ): Promise<ReleaseCheck> {
-  const { stack, steps, services, needs, hasReleases } = edit;
+  const { stack, steps, services, needs } = edit;
   const refused = await checkSteps(api, orderedSteps(steps, needs));
-  if (refused.length > 0 || !hasReleases)
+  if (refused.length > 0)
     return {
       refusals: refused.map(({ step, message }) => `${step.name}: ${message}`),
       warnings: [],
@@ -102,7 +101,7 @@ export async function applyEdit(
   edit: Submission,
   { onStep = () => undefined, ...choices }: ApplyOptions = {},
 ): Promise<ReleaseJson | undefined> {
-  const { stack, steps, services, needs, source, adoptions, hasReleases } = edit;
+  const { stack, steps, services, needs, source, adoptions } = edit;
   const { refusals } = await checkEdit(api, edit, choices);
   if (refusals.length > 0) throw new ShoalError('failed-precondition', refusals.join('\n'));
   if (!(await storePending(api, stack, edit.pendingValues ?? {})))
@@ -110,22 +109,15 @@ export async function applyEdit(
       'failed-precondition',
       'another deployment has stored other values for x-generate in the meantime, so nothing was changed',
     );
-  const run = async (some: readonly Step[]) => {
-    for (const step of some) {
-      onStep(step);
-      await applyStep(api, step, false);
-    }
-  };
-  await run(steps.filter((step) => !changesService(step)));
+  for (const step of steps.filter((each) => !changesService(each))) {
+    onStep(step);
+    await applyStep(api, step, false);
+  }
   const filled = filledVolumes(choices.findings ?? []);
   for (const { volume, nodeId } of adoptions.filter((one) => !filled.includes(one.volume)))
     await changeLocation(api, volume, { Action: 'restored', Node: nodeId });
-  const changes = orderedSteps(steps, needs).filter(changesService);
-  if (!hasReleases) {
-    await run(changes);
-    return undefined;
-  }
-  if (changes[0] !== undefined) onStep(changes[0]);
+  const first = orderedSteps(steps, needs).find(changesService);
+  if (first !== undefined) onStep(first);
 
   const request = { steps, services, needs, source, ...fieldsOf(edit, choices) };
   return (await submitRelease(api, stack, { ...request, afterRelease: edit.afterRelease })).Release;

@@ -36,16 +36,15 @@ export type Deployed = Readonly<{
 
 export async function readDeployed(api: ClusterApi, stack: string): Promise<Deployed> {
   const features = await clusterFeatures(api);
-  const [[newest, release] = [], live, networks, secret, config, { Volumes }, git] =
-    await Promise.all([
-      features.has('stack-releases') ? readReleases(api, stack) : undefined,
-      liveSpecs(api, stack),
-      api.get<NetworkJson[]>('/networks'),
-      api.get<FileJson[]>('/secrets'),
-      api.get<FileJson[]>('/configs'),
-      api.get<{ Volumes: VolumeJson[] }>('/volumes'),
-      features.has('git-sources') ? followedBranch(api, stack) : undefined,
-    ]);
+  const [[newest, release], live, networks, secret, config, { Volumes }, git] = await Promise.all([
+    readReleases(api, stack),
+    liveSpecs(api, stack),
+    api.get<NetworkJson[]>('/networks'),
+    api.get<FileJson[]>('/secrets'),
+    api.get<FileJson[]>('/configs'),
+    api.get<{ Volumes: VolumeJson[] }>('/volumes'),
+    features.has('git-sources') ? followedBranch(api, stack) : undefined,
+  ]);
   return {
     stack,
     features,

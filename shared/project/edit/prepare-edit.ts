@@ -5,12 +5,7 @@ import { isShipmentName } from '../../model/secret/versions.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
 import { printable } from '../../text/text.ts';
 import { noteText } from '../compose/check.ts';
-import {
-  LIFECYCLE_GATE,
-  type MeaningOf,
-  meaningOfSpec,
-  writableMeanings,
-} from '../compose/meaning.ts';
+import { type MeaningOf, meaningOfSpec, writableMeanings } from '../compose/meaning.ts';
 import { absolutePath, mountPathOf } from '../compose/paths.ts';
 import type { PullPolicy } from '../compose/pull-policy.ts';
 import type { Need, Stack } from '../compose/stack.ts';
@@ -71,7 +66,6 @@ export type PreparedEdit = Readonly<{
   valueFindings?: readonly Finding[];
   /** The source to store. Absent if the cluster cannot store it. */
   source: Source | undefined;
-  hasReleases: boolean;
   /** The cluster volumes that the files declare as their own. Undefined unless the managers check plans. */
   ownVolumes: readonly string[] | undefined;
   /** The stack's services before and after the steps, and the names of the networks by id. */
@@ -231,7 +225,6 @@ export class EditPreparer {
         files: files.contents,
       }),
       source: features.has('stack-sources') ? withFileKinds(source, read.composeFiles) : undefined,
-      hasReleases: features.has('stack-releases'),
       ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
       specs: { before: this.#deployed.live, after: services.specs },
       networks: this.#deployed.networks,
@@ -256,13 +249,13 @@ export class EditPreparer {
         ...replication.findings.map(findingText),
         ...services.notes,
         ...missingVolumeNotes(after, services),
-        ...this.#clusterNotes(edited.project, needs),
+        ...this.#clusterNotes(edited.project),
       ],
     };
     return { edit, errors: [], missingFiles: [] };
   }
 
-  #clusterNotes(project: Project, needs: readonly Need[]): string[] {
+  #clusterNotes(project: Project): string[] {
     const { stack, features, release } = this.#deployed;
     const rolledBack = release?.RolledBack ?? [];
     const pending = this.#pending
@@ -278,20 +271,16 @@ export class EditPreparer {
         `these services keep their built images, also if you change a build argument: ${built}`,
       !features.has('stack-sources') &&
         'the files and variables are not stored until all managers are upgraded',
-      !features.has('stack-releases') &&
-        needs.length > 0 &&
-        'depends_on is ignored until all managers are upgraded',
     ];
     return notes.filter((note) => typeof note === 'string').filter(Boolean);
   }
 
   /** An existing service keeps the meaning with which its file was written. */
   #meaningOf({ Generated }: Source): MeaningOf {
-    const { stack, features } = this.#deployed;
-    const newest = features.has(LIFECYCLE_GATE) ? 'compose' : 'compose-0.3';
+    const { stack } = this.#deployed;
     return (key) => {
       const spec = this.#specs.find(({ Name }) => Name === `${stack}_${key}`);
-      if (spec === undefined) return newest;
+      if (spec === undefined) return 'compose';
       return Generated ? writableMeanings([spec], stack)(key) : meaningOfSpec(spec);
     };
   }

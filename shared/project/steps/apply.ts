@@ -183,11 +183,7 @@ export async function removeStack(
 /** Removes the history of a stack, and reports whether there was one. */
 async function removeReleases(api: ClusterApi, stack: string): Promise<boolean> {
   const path = `/stacks/${encodeURIComponent(stack)}/releases`;
-  const releases = await api.get<readonly unknown[]>(path).catch((error: unknown) => {
-    // Docker and earlier versions of Shoal do not have this route.
-    if (error instanceof Error && 'status' in error && error.status === 404) return [];
-    throw error;
-  });
+  const releases = await api.get<readonly unknown[]>(path);
   if (releases.length === 0) return false;
   await api.remove(path);
   return true;

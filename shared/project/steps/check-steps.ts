@@ -23,10 +23,7 @@ const SMALL_FILE_CHARACTERS = 32 * 1024;
 /** One space in base64, which is valid content for any use of a secret, including `x-env`. */
 const PLACEHOLDER = 'IA==';
 
-/**
- * Has the managers validate and authorize the steps in order, without applying them. Returns no refusals if the manager
- * predates this check.
- */
+/** Has the managers validate and authorize the steps in order, without applying them. */
 export async function checkSteps(api: CheckApi, steps: readonly Step[]): Promise<Refusal[]> {
   const dataCharacters = steps.reduce(
     (sum, step) => sum + ('file' in step ? step.file.Data.length : 0),
@@ -56,19 +53,13 @@ export async function creationRefusal(
   return (await check(api, [{ Action: 'create-service', Body: spec }])).Errors[0]?.Message;
 }
 
-/** Returns the names of the version gates that are open. The result is empty for a manager older than 0.3.0. */
+/** Returns the names of the version gates that are open. */
 export async function clusterFeatures(api: Pick<ClusterApi, 'post'>): Promise<ReadonlySet<string>> {
   return new Set((await check(api, [])).Features);
 }
 
-async function check(api: Pick<ClusterApi, 'post'>, Changes: readonly Change[]): Promise<Checked> {
-  try {
-    return await api.post<Checked>('/services/check', { Changes });
-  } catch (error) {
-    const isUnknownRoute = error instanceof Error && 'status' in error && error.status === 404;
-    if (isUnknownRoute) return { Errors: [], Features: [] };
-    throw error;
-  }
+function check(api: Pick<ClusterApi, 'post'>, Changes: readonly Change[]): Promise<Checked> {
+  return api.post('/services/check', { Changes });
 }
 
 async function changeOf(

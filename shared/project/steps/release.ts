@@ -90,7 +90,7 @@ export function changesService({ kind }: Step): boolean {
   return kind === 'create' || kind === 'update' || kind === 'remove';
 }
 
-/** Records a release, which the leader then executes. The cluster must have the feature `stack-releases`. */
+/** Records a release, which the leader then executes. */
 export async function submitRelease(
   api: Pick<ClusterApi, 'getForUpdate' | 'post'>,
   stack: string,
@@ -107,7 +107,7 @@ export async function submitRelease(
 
 /**
  * Returns the reasons why a release would be refused because of its data or its availability groups, and its warnings.
- * Its other objects need not exist yet. Finds nothing if a manager predates this check.
+ * Its other objects need not exist yet.
  */
 export async function checkRelease(
   api: Pick<ClusterApi, 'getForUpdate' | 'post'>,
@@ -122,18 +122,11 @@ export async function checkRelease(
     ({ Spec }) => Spec?.TaskTemplate.ContainerSpec?.Mounts?.length,
   );
   if (request.plan ? body.Changes.length === 0 : !hasMounts) return NOTHING_FOUND;
-  try {
-    const {
-      Refusals,
-      Warnings = [],
-      Facts,
-    } = await api.post<ReleaseCheckJson>(`${stackPath(stack)}/check`, body);
-    return { refusals: Refusals, warnings: Warnings, facts: Facts };
-  } catch (error) {
-    const status = error instanceof Error && 'status' in error ? error.status : undefined;
-    if (status === 404 || status === 501) return NOTHING_FOUND;
-    throw error;
-  }
+  const { Refusals, Warnings, Facts } = await api.post<ReleaseCheckJson>(
+    `${stackPath(stack)}/check`,
+    body,
+  );
+  return { refusals: Refusals, warnings: Warnings, facts: Facts };
 }
 
 async function bodyOf(

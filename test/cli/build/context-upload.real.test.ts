@@ -16,12 +16,11 @@ import { join } from 'node:path';
 import test from 'ava';
 import { buildOptions } from '../../../cli/build/build-options.ts';
 import { serviceBuilder } from '../../../cli/build/io/service-builder.ts';
-import { Engine, EngineError } from '../../../cli/engine/io/engine.ts';
+import { Engine } from '../../../cli/engine/io/engine.ts';
 import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { BUILT_ID } from '../../support/fake-builder.ts';
 import { imageFixture } from '../../support/fake-host.ts';
-import { partialFake } from '../../support/partial-fake.ts';
 
 /** Lists the type, mode, modification time and content of each file. */
 function describe(directory: string): string {
@@ -137,24 +136,4 @@ test('the builder receives secrets, additional contexts and a Dockerfile from ou
   const chunks = join(host.folder, 'chunks');
   const stored = readdirSync(chunks).map((name) => readFileSync(join(chunks, name), 'utf8'));
   t.notRegex(stored.join(), /hunter2/);
-});
-
-test('a daemon that would ignore build secrets does not receive the build', async (t) => {
-  const post = async () => ({ Layers: [], Chunks: [] }) as never;
-  const options = { ...buildOptions('.', {}), secrets: [{ id: 'token', value: 'hunter2' }] };
-  await t.throwsAsync(serviceBuilder(partialFake<Engine>({ post }))(['web'], options), {
-    message: /require Shoal 0.4.0 on the manager/,
-  });
-});
-
-test('a builder checks once whether the daemon accepts uploads', async (t) => {
-  const paths: string[] = [];
-  const post = (path: string) => {
-    paths.push(path);
-    return Promise.reject(new EngineError(404, 'page not found'));
-  };
-  const build = serviceBuilder(partialFake<Engine>({ post }), 'local');
-  for (const name of ['web', 'worker'])
-    await t.throwsAsync(build([name], buildOptions('.', {})), { message: /upgrade the cluster/ });
-  t.is(paths.length, 1);
 });

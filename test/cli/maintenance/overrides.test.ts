@@ -14,7 +14,6 @@ type Script = Readonly<Record<string, object>>;
 
 const REASON = 'db would have 1 of 3 ready replicas: use --allow-downtime';
 const PREVIEW = 'POST /cluster/maintenance';
-const OLD_MANAGER = { [PREVIEW]: new Error('unknown action "preview"') };
 const TASK = {
   ServiceID: 's',
   DesiredState: 'running',
@@ -62,18 +61,6 @@ async function shoal(t: ExecutionContext, command: string, script: Script) {
     execFile(process.execPath, args, { env: { DOCKER_CONFIG: directory } }, (error, out, err) =>
       resolve({ isSuccess: error === null, output: err + out, writes }),
     );
-  });
-}
-
-for (const [command, flag] of [
-  ['cluster reboot --force', '--dry-run'],
-  ['node drain h2', '--allow-downtime'],
-  ['node remove h2', '--allow-downtime'],
-]) {
-  test(`${command} ${flag} changes nothing on a manager of an earlier release`, async (t) => {
-    const { isSuccess, output, writes } = await shoal(t, `${command} ${flag}`, OLD_MANAGER);
-    t.deepEqual([isSuccess, writes], [false, []]);
-    t.regex(output, new RegExp(`the managers do not support ${flag}: run "shoal cluster upgrade"`));
   });
 }
 
@@ -151,7 +138,6 @@ test('node remove waits for a blocker that appears during the drain', async (t) 
 test('node remove --force does not abandon a volume that only waits for replicas', async (t) => {
   const Move = { Phase: 'copying', Problem: REASON, CopiedBytes: 0 };
   const { output, writes } = await shoal(t, 'node remove h2 --force --deadline 0s', {
-    ...OLD_MANAGER,
     'GET /nodes/h2': node({ Availability: 'drain' }),
     'GET /cluster/volume-locations': [{ ID: 'v', Volume: 'data', Move, PendingCleanups: [] }],
   });

@@ -3,8 +3,6 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { updateAction } from '../../../manager/store/tables.ts';
-import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { CLI } from '../../support/cli.ts';
 import { type Docker, EngineHost } from '../../support/engine-host.ts';
 
@@ -183,20 +181,17 @@ test.serial(
   },
 );
 
-test.serial('the client executes a deployment itself while a manager is older', async (t) => {
-  const node = host.store.get('node', host.self.id) as Node;
-  const description = node.description && {
-    ...node.description,
-    features: node.description.features.filter((name) => name !== 'stack-releases'),
-  };
-  await host.writer.write([updateAction('node', { ...node, description })]);
-  const refused = await deploy('db:1', 'web:1', '--atomic', 'old');
-  t.like(refused, { code: 1, stdout: '' });
-  t.regex(refused.stderr, /cannot use --atomic: .* Upgrade them first/);
+test.serial('an unchanged deployment runs jobs again in order, without a release', async (t) => {
+  const job = 'deploy: {mode: replicated-job}';
+  const file = `services:
+  a-seed: {image: finishing, depends_on: {migrate: {condition: service_completed_successfully}}, ${job}}
+  migrate: {image: finishing, ${job}}`;
+  await writeFile(join(host.folder, 'compose.yaml'), file);
+  const run = () => stack('deploy', '--resolve-image', 'never', 'jobs');
+  t.like(await run(), { code: 0 });
   t.regex(
-    (await deploy('db:1', 'web:1', 'old')).stdout,
-    /^Creating network old_default\nCreating service old_db\nCreating service old_web\nStack old is ready on \S+ \S+\n {2}No public address.*\n$/,
+    (await run()).stdout,
+    /^Updating service jobs_migrate\nUpdating service jobs_a-seed\nStack jobs is ready .*, unchanged since release 1\n/,
   );
-  t.regex((await deploy('db:1', 'missing', 'old')).stderr, /old_web: the update is paused/);
-  t.is(host.store.count('release'), 0);
+  await stack('rm', 'jobs');
 });

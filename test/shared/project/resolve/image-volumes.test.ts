@@ -17,7 +17,6 @@ import {
   updatingVolumePolicy,
   withVolumePolicy,
 } from '../../../../shared/project/steps/volume-policy.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
 
 type Options = Readonly<{
   live?: ServiceSpecJson | undefined;
@@ -111,7 +110,7 @@ test('the held changes say that accepting them deletes the current data', async 
     'compose-0.3',
   );
   const { notes } = await chooseMeanings(
-    { stack: 'app', live: [live], features: new Set(FEATURES), acceptChanges: false },
+    { stack: 'app', live: [live], acceptChanges: false },
     async (meaningOf) => ({
       ...readStack({ services: { db: { image: 'db:1' } } }, 'app', meaningOf),
       services: [(await resolve({}, { live, meaningOf })).spec],

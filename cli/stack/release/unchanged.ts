@@ -1,5 +1,5 @@
 import type { Need } from '../../../shared/project/compose/stack.ts';
-import { deploysService, type Step } from '../../../shared/project/steps/steps.ts';
+import type { Step } from '../../../shared/project/steps/steps.ts';
 import {
   dependenciesOf,
   isSettled,
@@ -17,20 +17,18 @@ import type { StackChange } from '../plan/change.ts';
 import { runStep } from '../steps.ts';
 
 /**
- * Changes each service after its dependencies, and then waits until all are ready. This is how a deployment without a
- * release runs, and it stops when the client does.
+ * Finishes a deployment that changes no spec, for which the managers record no release. Runs jobs and stopped services
+ * again after their dependencies, and then waits until all services are ready.
  */
-export async function changeServices(
+export async function finishUnchanged(
   engine: Engine,
   { steps, needs, services }: StackChange,
   { detach, withinMs, signal }: DeployOptions,
 ): Promise<void> {
-  const updated = new Set(steps.filter(({ kind }) => kind === 'update').map(({ name }) => name));
+  let waiting = steps.filter(({ kind }) => kind === 'update');
+  const updated = new Set(waiting.map(({ name }) => name));
   const optional = optionalServices(needs);
   const watch = { withinMs, signal, updated, optional };
-  for (const step of steps.filter(({ kind }) => kind === 'remove'))
-    await runStep(engine, step, signal);
-  let waiting = steps.filter(deploysService);
   while (waiting.length > 0) {
     const ready = await firstReady(engine, unblocked(waiting, needs), needs, watch);
     for (const step of ready) await runStep(engine, step, signal);
