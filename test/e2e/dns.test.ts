@@ -147,7 +147,9 @@ test.serial(
     );
     t.deepEqual(pebble.counts(), { orders: 3, certificates: 3 });
     t.regex(await shoal(first, 'dns ls'), /^new\.example\.com +created +verified/m);
-    t.regex(await shoal(first, 'cert renew *.apps.example.com'), /^Renewed.*exit 0$/s);
+    // At the second renewal, Unbound still has the TXT record of the first.
+    for (const renewal of ['first', 'second'])
+      t.regex(await shoal(first, 'cert renew *.apps.example.com'), /^Renewed.*exit 0$/s, renewal);
     await cluster.ok(first, 'service rm new');
   },
 );

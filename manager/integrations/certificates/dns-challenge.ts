@@ -22,6 +22,8 @@ const CLEANUP_PAUSE_MS = 5_000;
 const POLL_PAUSES = { firstMs: 500, lastMs: 5_000 };
 /** Interval between changes at a provider with a rate limit. It leaves most requests for the withdrawal of addresses. */
 const CHANGE_INTERVAL_MS = 2_000;
+/** Time for which Let's Encrypt caches a record at most, whatever its TTL. */
+const CA_CACHE_MS = 60_000;
 
 type Action = 'present' | 'cleanup';
 /** `target` is the name that gets the record, at the end of any aliases. */
@@ -30,12 +32,16 @@ type Writer = Readonly<{
   change(action: Action): Promise<void>;
   /** The wait after a change if the DNS servers cannot be queried. */
   unverifiedWaitMs: number;
+  /** Time for which the CA's resolver can cache the record. */
+  cacheMs: number;
 }>;
 
 export class DnsChallenges {
   readonly #deps: ChallengeDeps;
   #opened: Readonly<{ key: string; provider: DnsProvider }> | undefined;
   #nextChangeAtMs = 0;
+  /** The values that the CA can have looked up, with the monotonic time at which their challenges ended. */
+  readonly #published = new Map<string, { target: string; endedAtMs: number }>();
 
   constructor(deps: ChallengeDeps) {
     this.#deps = deps;
@@ -62,7 +68,9 @@ export class DnsChallenges {
         continue;
       }
       server = await this.#awaitRecord(challenge, writer, signal);
-      if (server === undefined) return undefined;
+      if (server !== undefined) continue;
+      await this.#outlastCache(challenge, writer, signal);
+      return undefined;
     }
     if (writers.length === 0)
       throw new Error(unanswerable(this.#deps.store, host, challenge.target));
@@ -78,6 +86,8 @@ export class DnsChallenges {
   /** Removes the record. A record that cannot be removed is harmless, so an error is only logged. */
   async remove(host: string, value: string, signal: AbortSignal): Promise<void> {
     const { store, clock, log } = this.#deps;
+    const published = this.#published.get(value);
+    if (published?.endedAtMs === Infinity) published.endedAtMs = clock.monotonicMs();
     const target = await this.#targetOf(host, signal).catch((error: unknown) => {
       if (error instanceof AliasLoopError) return challengeName(host);
       throw error;
@@ -136,7 +146,7 @@ export class DnsChallenges {
         const error = await dnsProgram.call(action, input, signal);
         if (error !== undefined) throw new Error(`acme-dns-program failed: ${error}`);
       };
-      writers.push({ change, unverifiedWaitMs: 0 });
+      writers.push({ change, unverifiedWaitMs: 0, cacheMs: CA_CACHE_MS });
     }
     const settings = textSettings(store);
     const zone = settings && zoneOf(settings, target);
@@ -149,7 +159,8 @@ export class DnsChallenges {
           throw new Error(`cannot change the TXT record ${target}: ${messageOf(cause)}`, { cause });
         }
       };
-      writers.push({ change, unverifiedWaitMs: unverifiedWaitMs(settings.ttlSeconds) });
+      const cacheMs = Math.min(1_000 * settings.ttlSeconds, CA_CACHE_MS);
+      writers.push({ change, unverifiedWaitMs: unverifiedWaitMs(settings.ttlSeconds), cacheMs });
     }
     return writers;
   }
@@ -167,6 +178,24 @@ export class DnsChallenges {
     this.#nextChangeAtMs = atMs + CHANGE_INTERVAL_MS;
     await sleep(clock, atMs - clock.monotonicMs(), signal);
     return textSettings(store) && provider;
+  }
+
+  /**
+   * Waits until the CA's resolver has dropped the answer that it received for another challenge with the same record.
+   * That answer lacks the new value, so the validation would fail.
+   */
+  async #outlastCache({ target, value }: Challenge, { cacheMs }: Writer, signal: AbortSignal) {
+    const { clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
+    let waitMs = 0;
+    for (const [other, published] of this.#published) {
+      const ageMs = Math.max(0, nowMs - published.endedAtMs);
+      if (ageMs >= CA_CACHE_MS) this.#published.delete(other);
+      else if (published.target === target && other !== value)
+        waitMs = Math.max(waitMs, cacheMs - ageMs);
+    }
+    this.#published.set(value, { target, endedAtMs: Infinity });
+    if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
 
   /** Returns a DNS server that still lacks the record at the end of the wait, if there is one. */

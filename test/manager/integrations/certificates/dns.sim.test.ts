@@ -98,6 +98,22 @@ test('DNS-01 waits for the DNS servers, and no longer', async (t) => {
   t.deepEqual([the.orders(), the.zone.of(NAME)], [['valid'], []]);
 });
 
+test('a challenge waits until the CA has forgotten the record of the previous one', async (t) => {
+  const the = await setUp(t);
+  const lookupsMs: number[] = [];
+  the.ca.isBroken = () => lookupsMs.push(the.clock.now()) < 0;
+  the.lead();
+  await the.route(WILDCARD);
+  await the.run(10);
+  await renewCertificate(the, WILDCARD);
+  await the.run(120);
+  await renewCertificate(the, WILDCARD);
+  await the.run(5);
+  t.deepEqual(the.orders(), ['valid', 'valid', 'valid']);
+  const [first = 0, second = 0] = lookupsMs;
+  t.true(second - first >= 60_000, `${second - first} ms`);
+});
+
 const ALIASES = [
   ['in the zone', WILDCARD, { [NAME]: 'acme.example.com' }, {}],
   [

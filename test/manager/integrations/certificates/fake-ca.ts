@@ -107,7 +107,7 @@ export class FakeCa implements AcmeClient {
         url,
         token: `t${url}`,
         status,
-        response: 'r',
+        response: `response of ${url}`,
         error,
       })),
     };
