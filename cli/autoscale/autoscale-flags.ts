@@ -1,4 +1,6 @@
-import { readFlagList } from '../command-line/flag-list.ts';
+import { isLibraryKind } from '../../shared/model/autoscale/job-queues.ts';
+import { SOURCES, type SourceKey } from '../../shared/model/autoscale/sources.ts';
+import { readFlagList } from './flag-list.ts';
 
 /** Flags of `service autoscale` that set one setting each: `--up-stabilize` sets `up.stabilize`. */
 export const SETTING_FLAGS = {
@@ -29,21 +31,24 @@ export const SETTING_FLAGS = {
 
 /**
  * Flags for external metric sources. Each takes several settings, such as `address=redis:6379,key=jobs,per-replica=5`.
+ * The job libraries are listed first, because they count their jobs better than the general sources do.
  */
-export const SOURCE_FLAGS = [
-  'bullmq',
-  'celery',
-  'sidekiq',
-  'redis-list',
-  'redis-stream',
-  'nats',
-  'prometheus',
-  'http',
-] as const;
+export const SOURCE_FLAGS = Object.fromEntries(
+  SOURCES.toSorted((a, b) => Number(isLibraryKind(b)) - Number(isLibraryKind(a))).map(
+    ({ key, about, example }) => [
+      key,
+      {
+        value: 'SETTINGS',
+        many: true,
+        about: `Scale on ${about}, for example ${example},per-replica=5`,
+      },
+    ],
+  ),
+) as Readonly<Record<SourceKey, Readonly<{ value: string; many: true; about: string }>>>;
 
 export type AutoscaleFlags = Readonly<
   Partial<Record<keyof typeof SETTING_FLAGS, string>> &
-    Partial<Record<(typeof SOURCE_FLAGS)[number], readonly string[]>> & {
+    Partial<Record<SourceKey, readonly string[]>> & {
       network?: readonly string[];
       set?: readonly string[];
       unset?: readonly string[];
@@ -69,7 +74,7 @@ export function settingsChange(flags: AutoscaleFlags): SettingsChange | undefine
   }
   const network = flags.network?.at(-1);
   if (network !== undefined) changed.network = network;
-  for (const kind of SOURCE_FLAGS) {
+  for (const { key: kind } of SOURCES) {
     for (const text of flags[kind] ?? []) {
       const { name = '', ...leaves } = readFlagList(kind, text);
       const at = name === '' ? kind : `${kind}.${name}`;

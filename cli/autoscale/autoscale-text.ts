@@ -5,7 +5,8 @@ import type {
 } from '../../shared/docker/api/extensions.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
 import { LIBRARY_NAMES } from '../../shared/model/autoscale/job-queues.ts';
-import { METRIC_KEYS, SOURCE_KEYS } from '../../shared/model/autoscale/keys.ts';
+import { METRIC_KEYS } from '../../shared/model/autoscale/keys.ts';
+import { SOURCES } from '../../shared/model/autoscale/sources.ts';
 import { table } from '../terminal/table.ts';
 
 /**
@@ -199,7 +200,9 @@ function exemptionsOf({
 }: AutoscalingJson): Exemptions | undefined {
   if ('up.policies' in settings || (settings['up.select'] ?? 'max') !== 'max') return undefined;
   const prefixes = new Set(Object.keys(effective).map((key) => key.split('.')[0]));
-  const metrics = [...METRIC_KEYS, ...SOURCE_KEYS].filter((kind) => prefixes.has(kind));
+  const metrics = [...METRIC_KEYS, ...SOURCES.map(({ key }) => key)].filter((kind) =>
+    prefixes.has(kind),
+  );
   const queues = LIBRARY_NAMES.filter((kind) => prefixes.has(kind));
   const isRouted = prefixes.has('latency') || prefixes.has('concurrency');
   const text = [

@@ -1,4 +1,5 @@
 import { serviceAutoscale } from '../autoscale/autoscale.ts';
+import { SOURCE_FLAGS } from '../autoscale/autoscale-flags.ts';
 import { oneArgument } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { printOutput, warn } from '../output/io/output.ts';
@@ -48,54 +49,7 @@ export const autoscale = command({
       value: 'PERCENTILE',
       about: 'Percentile of the response time that --latency applies to (default: p95)',
     },
-    bullmq: {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on the number of jobs in BullMQ queues, for example address=redis:6379,queues=mail,per-replica=5',
-    },
-    celery: {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on the number of jobs in Celery queues, for example address=redis:6379,queues=celery,per-replica=5',
-    },
-    sidekiq: {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on the number of jobs in Sidekiq queues, for example address=redis:6379,queues=default,per-replica=5',
-    },
-    'redis-list': {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on the length of a Redis list, for example address=redis:6379,key=jobs,per-replica=5',
-    },
-    'redis-stream': {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on the backlog of a Redis stream, for example address=redis:6379,stream=jobs,group=workers,per-replica=5',
-    },
-    nats: {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on the backlog of a NATS consumer, for example url=nats://nats:4222,stream=jobs,consumer=workers,per-replica=5',
-    },
-    prometheus: {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on a Prometheus query, for example url=http://prometheus:9090,query=jobs,per-replica=5',
-    },
-    http: {
-      value: 'SETTINGS',
-      many: true,
-      about:
-        'Scale on a number in a JSON response, for example url=http://app/stats,path=queue.depth,per-replica=5',
-    },
+    ...SOURCE_FLAGS,
     tolerance: {
       value: 'PERCENT',
       about: 'Do not scale while the load is within this percentage of the target (default: 10%)',

@@ -1,6 +1,7 @@
 import type { AutoscaleMetric, Overload } from '../../shared/gen/shoal/v1/autoscale.ts';
 import type { Autoscaling, Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { sourceOf } from '../../shared/model/autoscale/sources.ts';
 import { type OverloadReason, scalingOf } from '../model/services/scaling.ts';
 import type { Finding } from './finding.ts';
 
@@ -13,12 +14,6 @@ const CHECKS: Readonly<Record<string, string>> = {
   cpu: FOOTPRINT,
   memory: FOOTPRINT,
   pids: FOOTPRINT,
-  redisList: WORKERS,
-  redisStream: WORKERS,
-  nats: WORKERS,
-  bullmq: WORKERS,
-  celery: WORKERS,
-  sidekiq: WORKERS,
 };
 
 /** The ways to divide work among all tasks, by the kind of client that keeps it on a few. */
@@ -70,7 +65,9 @@ export function capacityRemedy(
 
 /** Returns what to check if more tasks do not help one of the metrics. */
 function checksFor(metrics: readonly AutoscaleMetric[]): string {
-  const checks = metrics.flatMap(({ kind }) => CHECKS[kind?.$case ?? ''] ?? []);
+  const checks = metrics.flatMap((metric) =>
+    sourceOf(metric)?.isQueue ? WORKERS : (CHECKS[metric.kind?.$case ?? ''] ?? []),
+  );
   return [...new Set(checks), 'raise the target'].join(', or ');
 }
 

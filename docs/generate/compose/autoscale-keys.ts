@@ -5,15 +5,13 @@ import type {
   RULES,
   SCHEDULE,
   SINGLE,
-  SOURCES,
-  SourceKey,
 } from '../../../shared/model/autoscale/keys.ts';
+import type { SourceKey, SourceLeaf } from '../../../shared/model/autoscale/sources.ts';
 
 /** `example` is a value in YAML. */
 export type Setting = readonly [example: string, description: string, defaultValue?: string];
 
 type Scalar = keyof typeof SINGLE | MetricKey | `${'up' | 'down'}.${keyof typeof RULES}`;
-type SourceLeaf = { [Kind in SourceKey]: keyof (typeof SOURCES)[Kind] }[SourceKey];
 
 const REQUIRED = '**required**';
 const OF_RESERVATION =

@@ -1,10 +1,6 @@
 // Derives the tables and the schema of `x-autoscale` from the autoscaler's keys.
-import {
-  COMMON_LEAVES,
-  OPTIONAL_LEAVES,
-  SOURCES,
-  type SourceKey,
-} from '../../../shared/model/autoscale/keys.ts';
+import { COMMON_LEAVES } from '../../../shared/model/autoscale/keys.ts';
+import { type SourceKey, sourceByKey } from '../../../shared/model/autoscale/sources.ts';
 import { code } from '../page.ts';
 import {
   SCALAR_SETTINGS,
@@ -26,6 +22,7 @@ import {
 /** The loader also accepts keys in camel case and with dots. */
 const OTHER_SPELLINGS = '[A-Z.]';
 const SOURCE_KINDS = Object.keys(SOURCE_DESCRIPTIONS) as SourceKey[];
+const fieldsOf = (kind: SourceKey) => sourceByKey(kind)?.fields ?? {};
 
 /** Returns a setting as it is written below `x-autoscale`, such as `down: {stabilize: 5m}`. */
 export function writtenSetting(key: string, example: string): string {
@@ -39,9 +36,9 @@ export function writtenSetting(key: string, example: string): string {
 export function sourceRows(): string[][] {
   return SOURCE_KINDS.map((kind) => {
     const leaves = (isOptional: boolean) =>
-      Object.keys(SOURCES[kind])
-        .filter((leaf) => OPTIONAL_LEAVES.has(leaf) === isOptional)
-        .map(code)
+      Object.entries(fieldsOf(kind))
+        .filter(([, { required }]) => (required !== true) === isOptional)
+        .map(([leaf]) => code(leaf))
         .join(', ');
     return [code(kind), SOURCE_DESCRIPTIONS[kind], leaves(false), leaves(true)];
   });
@@ -77,7 +74,7 @@ function scalarSchemas(): Record<string, JsonSchema> {
 
 function sourceSchema(kind: SourceKey): JsonSchema {
   const leaves = Object.entries(SOURCE_SETTINGS).filter(
-    ([leaf]) => leaf in SOURCES[kind] || leaf in COMMON_LEAVES,
+    ([leaf]) => leaf in fieldsOf(kind) || leaf in COMMON_LEAVES,
   );
   const source = objectOf(schemasOf(leaves), OTHER_SPELLINGS);
   // Any other key names one of several sources of this kind.

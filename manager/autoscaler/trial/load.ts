@@ -5,6 +5,7 @@ import type {
   CapacityState,
   OperatingPoint,
 } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import { sourceOf } from '../../../shared/model/autoscale/sources.ts';
 import { quantity, tasks } from '../format.ts';
 import { limitsAt } from '../limits.ts';
 import type { Proposal } from '../ratio.ts';
@@ -20,22 +21,9 @@ import { recallState } from './state.ts';
  * Returns the kind of trial that a metric has. Requests, connections and network traffic are the work itself, so tasks
  * always share it. The meaning of a Prometheus query or a JSON value is unknown.
  */
-export function trialKindOf({ kind }: AutoscaleMetric): 'footprint' | 'queue' | undefined {
-  switch (kind?.$case) {
-    case 'cpu':
-    case 'memory':
-    case 'pids':
-      return 'footprint';
-    case 'redisList':
-    case 'redisStream':
-    case 'nats':
-    case 'bullmq':
-    case 'celery':
-    case 'sidekiq':
-      return 'queue';
-    default:
-      return undefined;
-  }
+export function trialKindOf(metric: AutoscaleMetric): 'footprint' | 'queue' | undefined {
+  if (['cpu', 'memory', 'pids'].includes(metric.kind?.$case ?? '')) return 'footprint';
+  return sourceOf(metric)?.isQueue ? 'queue' : undefined;
 }
 
 /** Advances the metric's trial, and limits the proposals of `read` accordingly. */

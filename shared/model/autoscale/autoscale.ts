@@ -7,7 +7,8 @@ import type {
   ScalingPolicy,
   ScalingRules,
 } from '../../gen/shoal/v1/autoscale.ts';
-import { isJobQueue, listKeys } from './job-queues.ts';
+import { isJobQueue } from './job-queues.ts';
+import { sourceOf } from './sources.ts';
 
 /**
  * Autoscaling defaults, and the intervals on which the agents, the leader's sample buffers and the decision logic must
@@ -161,20 +162,9 @@ export function metricName(metric: AutoscaleMetric): string {
   if (metric.name !== '') return metric.name;
   const kind = metric.kind;
   if (kind === undefined) return 'metric';
-  switch (kind.$case) {
-    case 'redisList':
-      return `redis-list ${listKeys(kind.value).join(',')}`;
-    case 'bullmq':
-    case 'celery':
-    case 'sidekiq':
-      return `${kind.$case} ${kind.value.queues}`;
-    case 'redisStream':
-      return `redis-stream ${kind.value.stream}`;
-    case 'nats':
-      return `nats ${kind.value.stream}/${kind.value.consumer}`;
-    default:
-      return kind.$case;
-  }
+  const source = sourceOf(metric);
+  const subject = 'target' in kind.value ? source?.subject?.(kind.value) : undefined;
+  return subject === undefined ? kind.$case : `${source?.key} ${subject}`;
 }
 
 /** Reports whether only the HTTP proxies can measure a metric, so that the service needs a route. */

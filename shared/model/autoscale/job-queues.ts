@@ -115,6 +115,12 @@ export const LIBRARIES: Readonly<Record<LibraryName, Library>> = {
 
 /** Reports whether a metric counts the jobs of a library. */
 export function isJobQueue({ kind }: Readonly<{ kind?: { $case: string } | undefined }>): boolean {
+  return isLibraryKind(kind);
+}
+
+export function isLibraryKind<Kind extends { $case: string }>(
+  kind: Kind | undefined,
+): kind is Extract<Kind, { $case: LibraryName }> {
   return kind !== undefined && Object.hasOwn(LIBRARIES, kind.$case);
 }
 

@@ -1,3 +1,4 @@
+import { SOURCES, type SourceDescription, sourceByKey } from './sources.ts';
 import {
   amount,
   anyText,
@@ -62,9 +63,6 @@ export const SCHEDULE = {
   timezone: anyText('an IANA name, like Europe/Paris'),
 } as const;
 
-export const address = anyText('host:port, like redis:6379');
-export const url = anyText('a URL, like http://prometheus:9090');
-const sentinel = anyText('the name of a Sentinel master');
 export const secret = anyText('the name of a secret');
 export const COMMON_LEAVES = {
   'per-replica': amount,
@@ -76,51 +74,6 @@ export const COMMON_LEAVES = {
   'credentials-secret': secret,
   'certificate-secret': secret,
 } as const;
-const JOB_QUEUE = {
-  address,
-  queues: anyText('the names of queues, like mail,reports'),
-  prefix: anyText('a key prefix'),
-  database: count,
-  tls: flag,
-  sentinel,
-} as const;
-/** The external metric sources with their specific keys. Required keys are listed first. */
-export const SOURCES = {
-  'redis-list': {
-    address,
-    key: anyText('a key'),
-    keys: anyText('keys, like jobs,jobs:running'),
-    database: count,
-    tls: flag,
-    sentinel,
-  },
-  'redis-stream': {
-    address,
-    stream: anyText('a stream'),
-    group: anyText('a consumer group'),
-    database: count,
-    tls: flag,
-    sentinel,
-  },
-  nats: { url, stream: anyText('a stream'), consumer: anyText('a consumer') },
-  prometheus: { url, query: anyText('a query') },
-  http: { url, path: anyText('a path into the JSON response, like queue.depth') },
-  bullmq: JOB_QUEUE,
-  celery: JOB_QUEUE,
-  sidekiq: JOB_QUEUE,
-} as const;
-export type SourceKey = keyof typeof SOURCES;
-export const SOURCE_KEYS = Object.keys(SOURCES) as SourceKey[];
-export const OPTIONAL_LEAVES: ReadonlySet<string> = new Set([
-  'database',
-  'tls',
-  'sentinel',
-  'group',
-  'path',
-  'key',
-  'keys',
-  'prefix',
-]);
 
 /** A valid name for a schedule or source within a setting key. */
 export const PART = /^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$/;
@@ -133,12 +86,13 @@ export const SCALARS: ReadonlySet<string> = new Set([
   ),
 ]);
 
-export function isSource(kind: string): kind is SourceKey {
-  return Object.hasOwn(SOURCES, kind);
+export function isSource(kind: string): boolean {
+  return sourceByKey(kind) !== undefined;
 }
 
-export function hasLeaf(kind: SourceKey, leaf: string): boolean {
-  return Object.hasOwn(SOURCES[kind], leaf) || Object.hasOwn(COMMON_LEAVES, leaf);
+/** Returns the last parts of the keys of a source. */
+export function leavesOf({ fields }: SourceDescription): string[] {
+  return [...Object.keys(fields), ...Object.keys(COMMON_LEAVES)];
 }
 
 /** Reports whether a string is a setting key or a prefix of one, such as `up` or `redis-list.mails`. */
@@ -152,13 +106,9 @@ export function isKnownPrefix(prefix: string): boolean {
 export function knownNear(key: string): string[] {
   const parts = key.split('.');
   const name = parts.length === 3 ? `.${parts[1]}` : '';
-  const leavesOf = (kind: SourceKey) => [
-    ...Object.keys(SOURCES[kind]),
-    ...Object.keys(COMMON_LEAVES),
-  ];
   return [
     ...SCALARS,
-    ...SOURCE_KEYS.flatMap((kind) => leavesOf(kind).map((leaf) => `${kind}${name}.${leaf}`)),
+    ...SOURCES.flatMap((source) => leavesOf(source).map((leaf) => `${source.key}${name}.${leaf}`)),
     ...(name === '' ? [] : Object.keys(SCHEDULE).map((leaf) => `schedule${name}.${leaf}`)),
   ];
 }

@@ -1,7 +1,6 @@
 import type { AutoscaleMetric, AutoscaleSpec } from '../../gen/shoal/v1/autoscale.ts';
 import { isJobQueue, LIBRARIES, LIBRARY_NAMES, listKeys } from './job-queues.ts';
-
-const QUEUE_KINDS = ['redisList', 'redisStream', 'nats', ...LIBRARY_NAMES];
+import { sourceOf } from './sources.ts';
 
 /** The default grace period. A longer one shows that a worker can take long to stop. */
 const SHORT_GRACE_PERIOD_NS = 10e9;
@@ -14,7 +13,7 @@ export function queueWarnings(
 ): string[] {
   if (scaling === undefined || scaling.mode === 'off') return [];
   const hints = scaling.metrics.some(isJobQueue) ? [] : scaling.metrics.flatMap(libraryHints);
-  const isQueue = scaling.metrics.some(({ kind }) => QUEUE_KINDS.includes(kind?.$case ?? ''));
+  const isQueue = scaling.metrics.some((metric) => sourceOf(metric)?.isQueue);
   if (!isQueue || scaling.mode === 'recommend') return hints;
   if (stopGracePeriodNs === undefined)
     hints.push(

@@ -1,15 +1,6 @@
 import type { AutoscaleMetric, AutoscaleSpec } from '../../gen/shoal/v1/autoscale.ts';
-import {
-  isSource,
-  METRICS,
-  OPTIONAL_LEAVES,
-  PART,
-  RULES,
-  SCHEDULE,
-  SINGLE,
-  SOURCES,
-  secret,
-} from './keys.ts';
+import { METRICS, PART, RULES, SCHEDULE, SINGLE, secret } from './keys.ts';
+import { fieldOf, sourceOf } from './sources.ts';
 import {
   amount,
   count,
@@ -34,7 +25,7 @@ export function settingsOf(spec: AutoscaleSpec): Record<string, string> {
   put('min', count, spec.min);
   if (spec.max !== 0) put('max', count, spec.max);
   spec.metrics.forEach((metric, index) => {
-    putMetric(put, metric, sourceName(spec.metrics, index));
+    putMetric(put, metric, metricKey(spec.metrics, index));
   });
   if (spec.toleranceUp === spec.toleranceDown) put('tolerance', share, spec.toleranceUp);
   else {
@@ -82,16 +73,14 @@ function sourceName(metrics: readonly AutoscaleMetric[], index: number): string 
 
 /** Returns the settings key prefix of a metric, such as `cpu` or `redis-list.mails`. */
 export function metricKey(metrics: readonly AutoscaleMetric[], index: number): string {
-  const kind = kindKey(metrics[index]);
-  const name = isSource(kind) ? sourceName(metrics, index) : '';
-  return name === '' ? kind : `${kind}.${name}`;
+  const metric = metrics[index];
+  const key = metric && sourceOf(metric)?.key;
+  if (key === undefined) return metric?.kind?.$case ?? '';
+  const name = sourceName(metrics, index);
+  return name === '' ? key : `${key}.${name}`;
 }
 
-function kindKey(metric: AutoscaleMetric | undefined): string {
-  return (metric?.kind?.$case ?? '').replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-}
-
-function putMetric(put: Put, metric: AutoscaleMetric, name: string): void {
+function putMetric(put: Put, metric: AutoscaleMetric, prefix: string): void {
   const { kind } = metric;
   if (kind === undefined) return;
   switch (kind.$case) {
@@ -114,17 +103,11 @@ function putMetric(put: Put, metric: AutoscaleMetric, name: string): void {
       put('latency.percentile', SINGLE['latency.percentile'], kind.value.percentile);
       return;
     default: {
-      const key = kindKey(metric);
-      if (!isSource(key)) return;
-      const at = (leaf: string) => (name === '' ? `${key}.${leaf}` : `${key}.${name}.${leaf}`);
-      const { auth, target, ...own } = kind.value;
-      for (const [leaf, codec] of Object.entries(SOURCES[key] as object) as [
-        string,
-        ValueCodec<unknown>,
-      ][]) {
-        const value = (own as Record<string, unknown>)[leaf];
-        const isLeftOut = OPTIONAL_LEAVES.has(leaf) && !value;
-        if (!isLeftOut) put(at(leaf), codec, value);
+      const at = (leaf: string) => `${prefix}.${leaf}`;
+      const { auth, target } = kind.value;
+      for (const [leaf, { setting, required }] of Object.entries(sourceOf(metric)?.fields ?? {})) {
+        const value = fieldOf(kind, leaf);
+        if (required === true || value) put(at(leaf), setting, value ?? undefined);
       }
       put(at('per-replica'), amount, target?.perReplica);
       put(at('activation'), amount, target?.activation || undefined);

@@ -6,11 +6,9 @@ import type {
 } from '../../gen/shoal/v1/autoscale.ts';
 import { nearest } from '../../text/nearest.ts';
 import {
-  address,
   COMMON_LEAVES,
-  hasLeaf,
-  isSource,
   knownNear,
+  leavesOf,
   METRIC_KEYS,
   METRICS,
   type MetricKey,
@@ -19,12 +17,9 @@ import {
   SCALARS,
   SCHEDULE,
   SINGLE,
-  SOURCE_KEYS,
-  SOURCES,
-  type SourceKey,
-  url,
 } from './keys.ts';
-import { amount, count, flag, type ValueCodec } from './values.ts';
+import { SOURCES, type SourceDescription, sourceByKey } from './sources.ts';
+import { amount, type ValueCodec } from './values.ts';
 
 /** An autoscaling spec as flat key-value strings, such as `cpu` -> `70%` or `redis-list.mails.key` -> `mails`. */
 export type Settings = Readonly<Record<string, string>>;
@@ -49,6 +44,8 @@ export function parseSettings(settings: Settings): SettingsResult {
   return reader.errors.length === 0 ? { ok: true, spec } : { ok: false, errors: reader.errors };
 }
 
+type NamedSource = Readonly<{ source: SourceDescription; name: string }>;
+
 class Reader {
   readonly errors: SettingError[] = [];
   readonly #settings: Settings;
@@ -72,7 +69,7 @@ class Reader {
       max: max ?? 0,
       metrics: [
         ...METRIC_KEYS.flatMap((key) => this.#metric(key)),
-        ...sources.flatMap(({ kind, name }) => this.#source(kind, name)),
+        ...sources.flatMap((source) => this.#source(source)),
       ],
       toleranceUp: this.#one('tolerance.up', SINGLE['tolerance.up']) ?? tolerance,
       toleranceDown: this.#one('tolerance.down', SINGLE['tolerance.down']) ?? tolerance,
@@ -107,25 +104,26 @@ class Reader {
   }
 
   /** Finds the sources and schedules that the keys refer to, and records an error for each unknown key. */
-  #grouped(): { sources: { kind: SourceKey; name: string }[]; schedules: string[] } {
-    const sources = new Map<string, { kind: SourceKey; name: string }>();
+  #grouped(): { sources: NamedSource[]; schedules: string[] } {
+    const sources = new Map<string, NamedSource>();
     const schedules = new Set<string>();
     for (const key of Object.keys(this.#settings)) {
       if (SCALARS.has(key)) continue;
       const [kind = '', ...rest] = key.split('.');
       const leaf = rest.at(-1) ?? '';
       const name = rest.length === 2 ? (rest[0] ?? '') : '';
+      const source = sourceByKey(kind);
       if (rest.length === 2 && !PART.test(name)) this.#unknown(key);
       else if (kind === 'schedule' && rest.length === 2 && Object.hasOwn(SCHEDULE, leaf)) {
         schedules.add(name);
-      } else if (isSource(kind) && rest.length >= 1 && rest.length <= 2 && hasLeaf(kind, leaf)) {
-        sources.set(`${kind}.${name}`, { kind, name });
+      } else if (source && rest.length <= 2 && leavesOf(source).includes(leaf)) {
+        sources.set(`${kind}.${name}`, { source, name });
       } else this.#unknown(key);
     }
-    const order = ({ kind, name }: { kind: SourceKey; name: string }) =>
-      `${SOURCE_KEYS.indexOf(kind)} ${name}`;
+    const order = (a: NamedSource, b: NamedSource) =>
+      SOURCES.indexOf(a.source) - SOURCES.indexOf(b.source) || (a.name < b.name ? -1 : 1);
     return {
-      sources: [...sources.values()].sort((a, b) => (order(a) < order(b) ? -1 : 1)),
+      sources: [...sources.values()].sort(order),
       schedules: [...schedules].sort(),
     };
   }
@@ -157,9 +155,9 @@ class Reader {
     return [{ name: '', kind: { $case: 'latency', value: { targetNs, percentile } } }];
   }
 
-  #source(kind: SourceKey, name: string): AutoscaleMetric[] {
+  #source({ source, name }: NamedSource): AutoscaleMetric[] {
+    const kind = source.key;
     const at = (leaf: string) => (name === '' ? `${kind}.${leaf}` : `${kind}.${name}.${leaf}`);
-    const text = (leaf: string, codec: ValueCodec<string>) => this.#required(at(leaf), codec) ?? '';
     const maybe = (leaf: keyof typeof COMMON_LEAVES) =>
       this.#one(at(leaf), COMMON_LEAVES[leaf] as ValueCodec<string>) ?? '';
     const perReplica = this.#required(
@@ -180,52 +178,15 @@ class Reader {
       auth: Object.values(auth).some((given) => given !== '') ? auth : undefined,
       target: { perReplica: perReplica ?? 0, activation: activation ?? 0 },
     };
-    const redis = () => ({
-      address: text('address', address),
-      database: this.#one(at('database'), count) ?? 0,
-      tls: this.#one(at('tls'), flag) ?? false,
-      sentinel: this.#one(at('sentinel'), SOURCES['redis-list'].sentinel) ?? '',
-      ...common,
+    const isGiven = (leaf: string) => Object.hasOwn(this.#settings, at(leaf));
+    const own = Object.entries(source.fields).flatMap(([leaf, { setting, json, required }]) => {
+      const isRequired = required === true || (required !== undefined && !isGiven(required.unless));
+      const given = isRequired ? this.#required(at(leaf), setting) : this.#one(at(leaf), setting);
+      const value = given ?? json[1].decode(undefined, leaf);
+      return value === undefined ? [] : [[leaf, value]];
     });
-    switch (kind) {
-      case 'redis-list': {
-        const server = redis();
-        const keys = this.#one(at('keys'), SOURCES[kind].keys);
-        const value =
-          keys === undefined
-            ? { ...server, key: text('key', SOURCES[kind].key) }
-            : { ...server, key: this.#one(at('key'), SOURCES[kind].key) ?? '', keys };
-        return [{ name, kind: { $case: 'redisList', value } }];
-      }
-      case 'redis-stream': {
-        const stream = text('stream', SOURCES[kind].stream);
-        const group = this.#one(at('group'), SOURCES[kind].group) ?? '';
-        return [{ name, kind: { $case: 'redisStream', value: { ...redis(), stream, group } } }];
-      }
-      case 'bullmq':
-      case 'celery':
-      case 'sidekiq': {
-        const queues = text('queues', SOURCES[kind].queues);
-        const prefix = this.#one(at('prefix'), SOURCES[kind].prefix) ?? '';
-        return [{ name, kind: { $case: kind, value: { ...redis(), queues, prefix } } }];
-      }
-      case 'nats': {
-        const stream = text('stream', SOURCES[kind].stream);
-        const consumer = text('consumer', SOURCES[kind].consumer);
-        const value = { url: text('url', url), stream, consumer, ...common };
-        return [{ name, kind: { $case: 'nats', value } }];
-      }
-      case 'prometheus': {
-        const query = text('query', SOURCES[kind].query);
-        const value = { url: text('url', url), query, ...common };
-        return [{ name, kind: { $case: 'prometheus', value } }];
-      }
-      case 'http': {
-        const path = this.#one(at('path'), SOURCES[kind].path) ?? '';
-        const value = { url: text('url', url), path, ...common };
-        return [{ name, kind: { $case: 'http', value } }];
-      }
-    }
+    const value = { ...Object.fromEntries(own), ...common };
+    return [{ name, kind: { $case: source.$case, value } }];
   }
 
   #rules(direction: 'up' | 'down'): ScalingRules | undefined {

@@ -24,9 +24,9 @@ import {
   ratio,
   sparse,
   text,
-  uint64,
   via,
 } from '../../../../shared/json/codec.ts';
+import { SOURCES, type SourceCase } from '../../../../shared/model/autoscale/sources.ts';
 
 const resourceTarget = exact<ResourceTarget>({
   utilization: ['Utilization', maybe(ratio)],
@@ -81,18 +81,18 @@ type KindName = Kind['$case'];
 type ValueOf<K extends KindName> = Extract<Kind, { $case: K }>['value'];
 type WireMetric = { name: string } & { [K in KindName]: ValueOf<K> | undefined };
 
-const jobQueue = maybe(
-  source<ValueOf<'bullmq'>>({
-    address: ['Address', text],
-    queues: ['Queues', text],
-    prefix: ['Prefix', sparse(text)],
-    database: ['Database', sparse(uint64)],
-    tls: ['TLS', sparse(flag)],
-    sentinel: ['Sentinel', sparse(text)],
-  }),
-);
+type KindCodecs<Names extends KindName> = {
+  readonly [K in Names]: readonly [string, Codec<ValueOf<K> | undefined>];
+};
 
-const kinds: { readonly [K in KindName]: readonly [string, Codec<ValueOf<K> | undefined>] } = {
+const sources = Object.fromEntries(
+  SOURCES.map(({ $case, json, fields }) => {
+    const own = Object.entries(fields).map(([name, field]) => [name, field.json]);
+    return [$case, [json, maybe(source(Object.fromEntries(own)))]];
+  }),
+) as unknown as KindCodecs<SourceCase>;
+
+const kinds: KindCodecs<KindName> = {
   cpu: ['CPU', maybe(resourceTarget)],
   memory: ['Memory', maybe(resourceTarget)],
   network: ['Network', maybe(taskTarget)],
@@ -101,50 +101,7 @@ const kinds: { readonly [K in KindName]: readonly [string, Codec<ValueOf<K> | un
   connections: ['Connections', maybe(taskTarget)],
   concurrency: ['Concurrency', maybe(taskTarget)],
   latency: ['Latency', maybe(latencyTarget)],
-  redisList: [
-    'RedisList',
-    maybe(
-      source<ValueOf<'redisList'>>({
-        address: ['Address', text],
-        key: ['Key', text],
-        keys: ['Keys', maybe(text)],
-        database: ['Database', sparse(uint64)],
-        tls: ['TLS', sparse(flag)],
-        sentinel: ['Sentinel', sparse(text)],
-      }),
-    ),
-  ],
-  redisStream: [
-    'RedisStream',
-    maybe(
-      source<ValueOf<'redisStream'>>({
-        address: ['Address', text],
-        stream: ['Stream', text],
-        group: ['Group', sparse(text)],
-        database: ['Database', sparse(uint64)],
-        tls: ['TLS', sparse(flag)],
-        sentinel: ['Sentinel', sparse(text)],
-      }),
-    ),
-  ],
-  nats: [
-    'Nats',
-    maybe(
-      source<ValueOf<'nats'>>({
-        url: ['URL', text],
-        stream: ['Stream', text],
-        consumer: ['Consumer', text],
-      }),
-    ),
-  ],
-  prometheus: [
-    'Prometheus',
-    maybe(source<ValueOf<'prometheus'>>({ url: ['URL', text], query: ['Query', text] })),
-  ],
-  http: ['HTTP', maybe(source<ValueOf<'http'>>({ url: ['URL', text], path: ['Path', text] }))],
-  bullmq: ['BullMQ', jobQueue],
-  celery: ['Celery', jobQueue],
-  sidekiq: ['Sidekiq', jobQueue],
+  ...sources,
 };
 const KIND_NAMES = Object.keys(kinds) as KindName[];
 

@@ -7,12 +7,15 @@ import type {
 } from '../../../../shared/gen/shoal/v1/autoscale.ts';
 import type { Resources, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { metricName, withAutoscaleDefaults } from '../../../../shared/model/autoscale/autoscale.ts';
-import {
-  type LibraryName,
-  listKeys,
-  namesIn,
-} from '../../../../shared/model/autoscale/job-queues.ts';
+import { namesIn } from '../../../../shared/model/autoscale/job-queues.ts';
 import { metricKey } from '../../../../shared/model/autoscale/settings-of.ts';
+import {
+  type FieldSyntax,
+  fieldOf,
+  type SourceDescription,
+  type SourceMetric,
+  sourceOf,
+} from '../../../../shared/model/autoscale/sources.ts';
 import { routeErrors, routesOf } from '../../../../shared/model/http/routes.ts';
 import {
   parseHttpUrl,
@@ -209,56 +212,38 @@ function isOnNetwork(service: ServiceSpec, name: string): boolean {
 /** Maximum number of queues or keys of one source, which the leader reads every two seconds. */
 const MAX_NAMES = 50;
 
-function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, key: string): void {
+const PARSERS: Readonly<Record<FieldSyntax, (text: string) => unknown>> = {
+  redis: parseRedisAddresses,
+  nats: parseNatsUrls,
+  http: parseHttpUrl,
+  'json-path': parseJsonPath,
+  names: namesIn,
+};
+
+function checkSource(errors: AutoscaleErrors, kind: SourceMetric, path: string, key: string): void {
+  const { json: name, fields = {}, queried }: Partial<SourceDescription> = sourceOf({ kind }) ?? {};
   const at = (field: string, leaf: string): SettingPath => [
-    `${path}.${SOURCE_FIELDS[kind.$case]}.${field}`,
+    `${path}.${name}.${field}`,
     `${key}.${leaf}`,
   ];
-  const needed = (field: string, leaf: string, value: string) => {
-    if (value === '') errors.add(at(field, leaf), 'is missing');
-  };
-  const parsed = (field: string, leaf: string, value: string, parse: (text: string) => void) => {
-    if (value === '') {
-      errors.add(at(field, leaf), 'is missing');
-      return;
+  const textOf = (leaf: string) => String(fieldOf(kind, leaf) ?? '');
+  const isEmpty = (leaf: string) =>
+    fields[leaf]?.syntax === 'names' ? namesIn(textOf(leaf)).length === 0 : textOf(leaf) === '';
+  for (const [leaf, { json, required, syntax }] of Object.entries(fields)) {
+    const field = at(json[0], leaf);
+    if (isEmpty(leaf)) {
+      if (required === true || (required !== undefined && isEmpty(required.unless)))
+        errors.add(field, 'is missing');
+      continue;
     }
     try {
-      parse(value);
+      if (syntax !== undefined) PARSERS[syntax](textOf(leaf));
     } catch (error) {
-      errors.add(at(field, leaf), `is invalid: ${messageOf(error)}`);
+      errors.add(field, `is invalid: ${messageOf(error)}`);
     }
-  };
-  switch (kind.$case) {
-    case 'redisList':
-    case 'redisStream':
-      parsed('Address', 'address', kind.value.address, parseRedisAddresses);
-      if (kind.$case === 'redisList') needed('Key', 'key', listKeys(kind.value).join());
-      else needed('Stream', 'stream', kind.value.stream);
-      break;
-    case 'bullmq':
-    case 'celery':
-    case 'sidekiq':
-      parsed('Address', 'address', kind.value.address, parseRedisAddresses);
-      needed('Queues', 'queues', namesIn(kind.value.queues).join());
-      break;
-    case 'nats':
-      parsed('URL', 'url', kind.value.url, parseNatsUrls);
-      needed('Stream', 'stream', kind.value.stream);
-      needed('Consumer', 'consumer', kind.value.consumer);
-      break;
-    case 'prometheus':
-      parsed('URL', 'url', kind.value.url, parseHttpUrl);
-      needed('Query', 'query', kind.value.query);
-      break;
-    case 'http':
-      parsed('URL', 'url', kind.value.url, parseHttpUrl);
-      if (kind.value.path !== '') parsed('Path', 'path', kind.value.path, parseJsonPath);
-      break;
+    if (leaf === queried?.field && queried.namesOf(kind.value).length > MAX_NAMES)
+      errors.add(field, `cannot have more than ${MAX_NAMES} names`);
   }
-  if ('queues' in kind.value && namesIn(kind.value.queues).length > MAX_NAMES)
-    errors.add(at('Queues', 'queues'), `cannot have more than ${MAX_NAMES} names`);
-  if (kind.$case === 'redisList' && listKeys(kind.value).length > MAX_NAMES)
-    errors.add(at('Keys', 'keys'), `cannot have more than ${MAX_NAMES} names`);
   if (kind.$case !== 'nats' && kind.value.auth?.credentialsSecret) {
     errors.add(
       at('Auth.CredentialsSecret', 'credentials-secret'),
@@ -271,22 +256,6 @@ function checkSource(errors: AutoscaleErrors, kind: SourceKind, path: string, ke
     errors.add(at('Activation', 'activation'), `cannot be negative, got ${activation}`);
   }
 }
-
-type SourceKind = Extract<
-  NonNullable<AutoscaleMetric['kind']>,
-  { $case: 'redisList' | 'redisStream' | 'nats' | 'prometheus' | 'http' | LibraryName }
->;
-
-const SOURCE_FIELDS: Readonly<Record<SourceKind['$case'], string>> = {
-  redisList: 'RedisList',
-  redisStream: 'RedisStream',
-  nats: 'Nats',
-  prometheus: 'Prometheus',
-  http: 'HTTP',
-  bullmq: 'BullMQ',
-  celery: 'Celery',
-  sidekiq: 'Sidekiq',
-};
 
 /** Reports whether a metric can measure load while the service has no running tasks. */
 export function isReadAtZero({ kind }: AutoscaleMetric): boolean {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
-import { LIBRARIES } from '../../../../shared/model/autoscale/job-queues.ts';
+import { isLibraryKind, LIBRARIES } from '../../../../shared/model/autoscale/job-queues.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { dialerDeps } from '../../../integrations/outbound/io/dialer.ts';
 import type { HttpConnection } from '../../../integrations/outbound/io/http.ts';
@@ -63,18 +63,16 @@ function sourceOf(
 ): Source {
   const [serviceId = ''] = key.split('/');
   const dialer = new SourceDialer(deps, serviceId);
+  if (isLibraryKind(kind)) {
+    const counter = new JobCounter(LIBRARIES[kind.$case], kind.value);
+    return redisSourceOf(kind.value, dialer, connections.redis, (call) =>
+      counter.measure(call, clock),
+    );
+  }
   switch (kind?.$case) {
     case 'redisList':
     case 'redisStream':
       return redisSource(kind.value, dialer, connections.redis);
-    case 'bullmq':
-    case 'celery':
-    case 'sidekiq': {
-      const counter = new JobCounter(LIBRARIES[kind.$case], kind.value);
-      return redisSourceOf(kind.value, dialer, connections.redis, (call) =>
-        counter.measure(call, clock),
-      );
-    }
     case 'nats':
       return natsSource(kind.value, dialer, connections.nats, clock);
     case 'prometheus':

@@ -1,28 +1,10 @@
+import { leavesOf } from '../../shared/model/autoscale/keys.ts';
+import { SOURCES } from '../../shared/model/autoscale/sources.ts';
+
 /**
  * Keys of a metric source. Queries can contain commas, so a comma ends a value only if one of these keys follows it.
  */
-const SOURCE_KEYS = [
-  'name',
-  'address',
-  'key',
-  'keys',
-  'queues',
-  'prefix',
-  'stream',
-  'group',
-  'database',
-  'tls',
-  'url',
-  'consumer',
-  'query',
-  'path',
-  'per-replica',
-  'activation',
-  'username',
-  'password-secret',
-  'token-secret',
-  'ca-secret',
-];
+const SOURCE_KEYS = ['name', ...new Set(SOURCES.flatMap(leavesOf))];
 const SEPARATOR = new RegExp(`,(?=(?:${SOURCE_KEYS.join('|')})=)`);
 
 /** Parses a list such as `address=redis:6379,key=jobs`. Throws an Error that names the flag. */
