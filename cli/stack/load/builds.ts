@@ -1,6 +1,7 @@
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { splitReference } from '../../../shared/docker/reference.ts';
 import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
+import { inDockerOrder } from '../../../shared/model/service/list-order.ts';
 import { hostsOf, ulimitsOf } from '../../../shared/project/compose/read-service.ts';
 import {
   Entry,
@@ -89,7 +90,9 @@ function buildOf(
       ? hostsOf(build.at('extra_hosts')).map(([name, address]) => `${name}:${address}`)
       : [],
     shmSizeBytes: build.at('shm_size').isGiven ? build.at('shm_size').bytes : 0,
-    ulimits: build.at('ulimits').isGiven ? ulimitsOf(build.at('ulimits')) : [],
+    ulimits: build.at('ulimits').isGiven
+      ? inDockerOrder({ Ulimits: ulimitsOf(build.at('ulimits')) }).Ulimits
+      : [],
     secrets: secretsOf(build.at('secrets'), file.at('secrets'), variables),
     contexts,
     ssh: pairs('ssh').map(([id, path]) => (path ? `${id}=${path}` : id)),

@@ -16,5 +16,5 @@ export function capabilities(add: readonly string[], drop: readonly string[]): C
 function normalize(names: readonly string[]): readonly string[] {
   const upper = names.map((name) => name.trim().toUpperCase());
   if (upper.includes('ALL')) return ['ALL'];
-  return [...new Set(upper.map((name) => (name.startsWith('CAP_') ? name : `CAP_${name}`)))].sort();
+  return [...new Set(upper.map((name) => (name.startsWith('CAP_') ? name : `CAP_${name}`)))];
 }

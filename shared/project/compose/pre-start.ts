@@ -2,6 +2,7 @@
 
 import type { PreStartStepJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { formatSingleUnitDuration } from '../../docker/duration.ts';
+import { inDockerOrder } from '../../model/service/list-order.ts';
 import type { Meaning } from './meaning.ts';
 import { clearsEntrypoint, readEnvironment } from './read-process.ts';
 import { type Entry, invalidValue, type Tree } from './reader.ts';
@@ -34,7 +35,9 @@ function readStep(step: Entry, service: Entry): PreStartStepJson {
           ...entrypoint.as('Command', (entry) => entry.command),
           ...command.as('Args', (entry) => entry.command),
         }),
-    ...step.at('environment').as('Env', (entry) => readEnvironment(entry, 'compose')),
+    ...inDockerOrder(
+      step.at('environment').as('Env', (entry) => readEnvironment(entry, 'compose')),
+    ),
     ...step.at('working_dir').as('Dir', ({ text }) => text),
     ...step.at('user').as('User', ({ text }) => text),
     ...step.at('privileged').as('Privileged', ({ flag }) => flag),

@@ -24,11 +24,11 @@ export function clearsEntrypoint(service: Entry): boolean {
   return entrypoint.isGiven && entrypoint.command.length <= 1 && !entrypoint.command[0];
 }
 
-/** Converts `environment` to a sorted list. A name without a value unsets the image's variable. */
+/** Converts `environment` to a list. A name without a value unsets the image's variable. */
 export function readEnvironment({ pairs }: Entry, meaning: Meaning): readonly string[] {
-  return [...new Map(pairs)]
-    .map(([key, value]) => (value === undefined ? key : `${key}=${variableValue(value, meaning)}`))
-    .sort();
+  return [...new Map(pairs)].map(([key, value]) =>
+    value === undefined ? key : `${key}=${variableValue(value, meaning)}`,
+  );
 }
 
 /** Matches a template that uses the fields of a task, or that already escapes its braces. */

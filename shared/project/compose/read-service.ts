@@ -18,6 +18,7 @@ import { withSourceHosts } from '../../model/autoscale/source-references.ts';
 import { INTERFACE_OPTION } from '../../model/network/endpoint-options.ts';
 import { withSourceSecrets } from '../../model/secret/versions.ts';
 import { hasHealthcheck, isServer } from '../../model/service/lifecycle.ts';
+import { inDockerOrder } from '../../model/service/list-order.ts';
 import { capabilities } from './capabilities.ts';
 import { readOptionLabels } from './container-options.ts';
 import { withReservedGpus } from './gpus.ts';
@@ -237,7 +238,7 @@ function container(
     ...ofStack,
   };
   const mounts = readMounts(service, around);
-  return sparse(
+  const spec: ContainerSpecJson = sparse(
     {
       Image: around.stack === '' ? at('image').text : withTag(at('image').text),
       ...(Object.keys(labels).length > 0 && { Labels: labels }),
@@ -269,23 +270,20 @@ function container(
       ...at('healthcheck').as('Healthcheck', healthcheck),
       ...(mounts.length > 0 && { Mounts: mounts }),
       ...at('secrets').as('Secrets', ({ list }) =>
-        list
-          .map((each) => file('secrets', 'SecretName', each, around))
-          .sort((a, b) => compare(a.SecretName, b.SecretName)),
+        list.map((each) => file('secrets', 'SecretName', each, around)),
       ),
       ...at('configs').as('Configs', ({ list }) =>
-        list
-          .map((each) => file('configs', 'ConfigName', each, around))
-          .sort((a, b) => compare(a.ConfigName, b.ConfigName)),
+        list.map((each) => file('configs', 'ConfigName', each, around)),
       ),
     },
     'Init',
     'StopGracePeriod',
     'Privileges',
   );
+  return inDockerOrder(spec);
 }
 
-/** Sorts unordered lists as docker does, so that both clients produce the same spec. */
+/** Gives the entries of a mapping, which have no order, the order that docker gives them. */
 const compare = (a = '', b = '') => (a < b ? -1 : a > b ? 1 : 0);
 
 /** Returns the names and addresses of `extra_hosts`. An entry can have several addresses, separated by commas. */
@@ -305,7 +303,7 @@ export function hostsOf(entry: Entry): readonly (readonly [name: string, address
 }
 
 export function ulimitsOf({ entries }: Entry): ReturnType<typeof ulimit>[] {
-  return entries.map(ulimit).sort((a, b) => compare(a.Name, b.Name));
+  return entries.map(ulimit);
 }
 
 function ulimit([name, entry]: readonly [string, Entry]) {

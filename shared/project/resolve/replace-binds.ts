@@ -7,6 +7,7 @@ import type {
 } from '../../docker/api/service-spec.ts';
 import { ShoalError } from '../../errors.ts';
 import { BINDS_LABEL, STACK_LABEL } from '../../labels/names.ts';
+import { inDockerOrder } from '../../model/service/list-order.ts';
 import { below, isWithin } from '../../model/volume/bind-paths.ts';
 import { bindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { CONTENT_PATH } from '../../shipped/archive.ts';
@@ -80,11 +81,11 @@ export function withBinds(spec: ServiceSpecJson, replacements: BindReplacements)
 
   const records = [...used.values()];
   const { Mounts: _, ...container } = spec.TaskTemplate.ContainerSpec ?? {};
-  const ContainerSpec = {
+  const ContainerSpec = inDockerOrder({
     ...container,
     ...(mounts.length > 0 && { Mounts: mounts }),
-    ...(secrets.length > 0 && { Secrets: [...(container.Secrets ?? []), ...secrets].sort(byName) }),
-  };
+    ...(secrets.length > 0 && { Secrets: [...(container.Secrets ?? []), ...secrets] }),
+  });
   // The mount is sufficient as the record of a path that all nodes have.
   const stored = records.filter(({ kind, nodes }) => kind !== 'host' || nodes !== undefined);
   const Labels = {
@@ -94,12 +95,6 @@ export function withBinds(spec: ServiceSpecJson, replacements: BindReplacements)
   const next = { ...spec, Labels, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec } };
   return withConstraints(next, nodeConstraints(spec.Name, records));
 }
-
-/** Orders secrets as `readStack` does, so that a running service compares equal to its Compose file. */
-const byName = (
-  { SecretName: a = '' }: FileReferenceJson,
-  { SecretName: b = '' }: FileReferenceJson,
-) => Number(a > b) - Number(a < b);
 
 function nodeConstraints(service: string, records: readonly BindRecord[]): string[] {
   const limited = records.filter(({ nodes }) => nodes !== undefined);

@@ -4,11 +4,11 @@ import { sameValue } from '../../model/equal.ts';
 import { routeAddresses, routesOf } from '../../model/http/routes.ts';
 import { isShipmentName, withoutVersion } from '../../model/secret/versions.ts';
 import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
+import { withOrderOf } from '../../model/service/list-order.ts';
 import { type Meaning, withMeaning } from '../compose/meaning.ts';
 import type { Tree } from '../compose/reader.ts';
 import type { NetworkBody, Stack, StackFile } from '../compose/stack.ts';
 import { withoutDefaults, withoutUpdateDefaults } from '../compose/without-defaults.ts';
-import { withOrderOf } from './kept-order.ts';
 import { merged } from './merge.ts';
 
 /** The body of `POST /secrets/create` and of `POST /configs/create`. */

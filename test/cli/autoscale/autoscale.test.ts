@@ -22,7 +22,7 @@ test('settingsChange() converts flags to settings', (t) => {
       'up-stabilize': '0s',
       'redis-list': [
         'address=redis:6379,key=jobs,per-replica=5',
-        'name=mails,address=redis:6379,key=mails,per-replica=5',
+        'name=mails,address=redis:6379,key=mails,sentinel=main,certificate-secret=c,per-replica=5',
       ],
       prometheus: ['url=http://p:9090,query=sum(up{job="a",kind="b"}),per-replica=50'],
       set: ['autoscale.tolerance=5%', 'schedule.x.cron=0 8 * * *'],
@@ -39,6 +39,8 @@ test('settingsChange() converts flags to settings', (t) => {
         'redis-list.per-replica': '5',
         'redis-list.mails.address': 'redis:6379',
         'redis-list.mails.key': 'mails',
+        'redis-list.mails.sentinel': 'main',
+        'redis-list.mails.certificate-secret': 'c',
         'redis-list.mails.per-replica': '5',
         'prometheus.url': 'http://p:9090',
         'prometheus.query': 'sum(up{job="a",kind="b"})',
