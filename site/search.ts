@@ -93,7 +93,7 @@ export function boostTerm(stem: string): number {
 export function boostDocument(id: string): number {
   // The index only has links. Its entries count for the sections that they link to.
   if (id.includes('/docs/#')) return 0;
-  if (/upgrade-notes|CHANGELOG|CONTRIBUTING|performance|architecture|versions/.test(id)) return 0.3;
+  if (/CHANGELOG|CONTRIBUTING|performance|architecture|versions/.test(id)) return 0.3;
   return /\/(guides|examples)\/|\/(concepts|tutorial)\.html|\/#/.test(id) ? 2 : 1;
 }
 
