@@ -100,7 +100,6 @@ export const FLAGS = [
     'OCI runtime for new containers (default: crun, or runc if crun is missing or too old)',
   ],
   ['containerd', 'SOCKET', 'Use the containerd at this socket instead of starting a private one'],
-  ['logger', 'PATH', 'Deprecated, and has no effect'],
   ['insecure-registry', 'HOST:PORT', 'Allow plain HTTP connections to this registry (repeatable)'],
   ['label', 'KEY=VALUE', 'Set an engine label, for use in placement constraints (repeatable)'],
   [

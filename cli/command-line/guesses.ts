@@ -1,6 +1,5 @@
 // Suggests the right command for a wrong guess: a command of Docker or Compose, a synonym, or a typo.
 import { isOneTypo, nearest } from '../../shared/text/nearest.ts';
-import { ALIASES } from './aliases.ts';
 import { lookUp, type NamedCommand, nextWords } from './lookup.ts';
 
 const EDIT_THE_FILE = 'change the Compose file, and run "shoal deploy"';
@@ -62,6 +61,12 @@ export const GUESSES: Readonly<Record<string, string>> = {
   'image pull': REGISTRY,
   'image push': REGISTRY,
   'volume prune': FREE_SPACE,
+  swarm: 'cluster',
+  'swarm init': 'cluster create',
+  'swarm join': 'node join',
+  'swarm join-token': 'cluster join-token',
+  'swarm leave': 'node leave',
+  'swarm unlock': 'node unlock',
   'compose config': 'stack diff',
   'compose ls': 'stack ls',
   'compose ps': 'status',
@@ -172,11 +177,9 @@ function similarPaths(
   const paths = commands.map((one) => one.path);
   const meanings = synonymsOf(word);
   const after = (group: string, typed: string) => {
-    const known = [...nextWords(currentName(group), commands), ...aliasWords(group)];
-    const found = similarWord(typed, known);
+    const found = similarWord(typed, nextWords(group, commands));
     return found && `${group} ${found}`.trim();
   };
-  const currentName = (name: string) => lookUp(name.split(' '), commands).path;
   // The verb comes first, as in `list nodes`.
   const noun = path === '' ? after('', next) : undefined;
   const swapped = paths.filter((one) => meanings.some((verb) => one === `${noun} ${verb}`));
@@ -192,15 +195,7 @@ function similarPaths(
   const corrected = after(path, word);
   if (!corrected) return [];
   const isPlural = next === '' && word === `${corrected}s`;
-  return [currentName(after(corrected, isPlural ? 'ls' : next) ?? corrected)];
-}
-
-/** Returns the last words of the aliases that continue `group`. */
-function aliasWords(group: string): string[] {
-  return Object.keys(ALIASES)
-    .map((alias) => alias.split(' '))
-    .filter((words) => words.slice(0, -1).join(' ') === group)
-    .flatMap((words) => words.slice(-1));
+  return [after(corrected, isPlural ? 'ls' : next) ?? corrected];
 }
 
 function synonymsOf(word: string): readonly string[] {

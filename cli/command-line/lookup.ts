@@ -1,12 +1,11 @@
 // Finds the command that the first words of a command line name.
-import { ALIASES } from './aliases.ts';
 import type { Command, Entry } from './command.ts';
 
 /** A command with all the words of its name, such as `alert sink add`. */
 export type NamedCommand = Readonly<{ path: string; command: Command }>;
 
 type Match = Readonly<{
-  /** The current name of the command or group. It is empty if the first word is unknown. */
+  /** The name of the command or group. It is empty if the first word is unknown. */
   path: string;
   /** Undefined if `path` names a group. */
   command: Command | undefined;
@@ -37,15 +36,13 @@ export function nextWords(path: string, commands: readonly NamedCommand[]): stri
   return [...new Set(commandsBelow(path, commands).map((one) => one.path.split(' ')[0] ?? ''))];
 }
 
-/** Returns the longest command or group that `words` start with, under its current name or an alias. */
+/** Returns the longest command or group that `words` start with. */
 export function lookUp(words: readonly string[], commands: readonly NamedCommand[]): Match {
-  const alias = prefixesOf(words).find((prefix) => Object.hasOwn(ALIASES, prefix.join(' '))) ?? [];
-  const replacement = ALIASES[alias.join(' ')]?.split(' ') ?? [];
-  for (const prefix of prefixesOf([...replacement, ...words.slice(alias.length)])) {
+  for (const prefix of prefixesOf(words)) {
     const path = prefix.join(' ');
     const command = commands.find((one) => one.path === path)?.command;
     if (command !== undefined || commands.some((one) => one.path.startsWith(`${path} `)))
-      return { path, command, length: prefix.length - replacement.length + alias.length };
+      return { path, command, length: prefix.length };
   }
   return { path: '', command: undefined, length: 0 };
 }

@@ -1,4 +1,3 @@
-// The advice uses the aliases under `shoal swarm`, because it applies to a server that can have an older version.
 import type { ClusterJson } from '../../shared/docker/api/swarm.ts';
 import {
   type RangeSettings,
@@ -24,12 +23,12 @@ export function adoptionProblem(
   }
   const other = differingRange(cluster.ranges, ranges);
   if (other !== undefined) {
-    return `its cluster has another address range "${other}", which cannot be changed. Repeat this command without that --address-range, or remove the cluster with "shoal swarm leave --force" on the server`;
+    return `its cluster has another address range "${other}", which cannot be changed. Repeat this command without that --address-range, or remove the cluster with "shoal node leave --force" on the server`;
   }
   if (cluster.hasMesh === needsMesh) return undefined;
   return needsMesh
-    ? 'its cluster does not use the mesh. Run "shoal swarm update --mesh" on the server, or repeat this command with --no-mesh'
-    : 'its cluster uses the mesh. Run "shoal swarm update --no-mesh" on the server, or repeat this command without --no-mesh';
+    ? 'its cluster does not use the mesh. Run "shoal cluster update --mesh" on the server, or repeat this command with --no-mesh'
+    : 'its cluster uses the mesh. Run "shoal cluster update --no-mesh" on the server, or repeat this command without --no-mesh';
 }
 
 export function rangesOf({ Spec, DefaultAddrPool = [] }: ClusterJson): RangeSettings {
@@ -44,7 +43,7 @@ export async function checkNewRanges(
   if (Object.keys(ranges).length === 0) return;
   if (differingRange(rangesOf(await readCluster()), ranges) === undefined) return;
   throw new Error(
-    'the cluster was created without --address-range, which requires Shoal 0.4.0 on the host: run "shoal swarm leave --force" there, upgrade it, and repeat this command',
+    'the cluster was created without --address-range, which requires Shoal 0.4.0 on the host: run "shoal node leave --force" there, upgrade it, and repeat this command',
   );
 }
 

@@ -139,7 +139,7 @@ function membership(facts: Facts, intent: Intent): Finding[] {
   return problem(
     'cluster',
     `the server belongs to another cluster (node state: ${facts.membership.LocalNodeState})`,
-    'remove it from that cluster with "shoal node rm", or run "shoal swarm leave" on the server',
+    'remove it from that cluster with "shoal node rm", or run "shoal node leave" on the server',
   );
 }
 

@@ -15,7 +15,7 @@ function fail(message) {
 
 if ((major - minMajor || minor - minMinor) < 0) {
   fail(`this is Node ${process.versions.node}: install Node ${minMajor}.${minMinor} or later`);
-} else if (['node setup', 'setup', 'local'].includes(command)) {
+} else if (['node setup', 'local'].includes(command)) {
   fail(
     `"shoal ${command}" runs only on a Linux host with the server package, and this is the client. ` +
       'To set up a server, run "shoal cluster init USER@HOST".',

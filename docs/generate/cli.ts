@@ -1,4 +1,3 @@
-import { ALIASES } from '../../cli/command-line/aliases.ts';
 import { type Command, type Flags, GLOBAL_FLAGS } from '../../cli/command-line/command.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
 import { code, fromTemplate, plainText, table } from './page.ts';
@@ -31,10 +30,6 @@ export function renderCli(): string {
   return fromTemplate('cli.md.in', {
     index: index('shoal', COMMANDS),
     'global-flags': flagTable(GLOBAL_FLAGS),
-    aliases: table(
-      ['Alias', 'Command'],
-      Object.entries(ALIASES).map((names) => names.map((name) => code(`shoal ${name}`))),
-    ),
     commands: sections.join('\n\n'),
   });
 }

@@ -65,7 +65,7 @@ const CHANGES: Readonly<Record<string, (manager: Host) => Promise<unknown>>> = {
       const format = '{{.UpdateStatus.State}}';
       return (await cluster.ok(manager, 'service inspect web -f', format)) === 'paused';
     });
-    await cluster.shoal(manager, 'service', 'promote', 'web');
+    await cluster.shoal(manager, 'rollout', 'promote', 'web');
     await until('the others to follow', async () => {
       const format = '{{.UpdateStatus.State}}';
       return (await cluster.ok(manager, 'service inspect web -f', format)) === 'completed';

@@ -99,13 +99,13 @@ volumes:
   });
 });
 
-test('volume backup prints the warnings of the daemon', async (t) => {
+test('backup create volume prints the warnings of the daemon', async (t) => {
   const { host } = t.context;
   const made = await httpJson(host.socketPath, 'POST', '/volumes/create', { Name: 'local' });
   const server = createServer().listen(join((made.json as { Mountpoint: string }).Mountpoint, 's'));
   t.teardown(() => server.close());
   t.regex(
-    await shoal(host, 'volume backup local local.tar'),
+    await shoal(host, 'backup create volume local local.tar'),
     /sockets are not backed up \(1\): \/s/,
   );
 });

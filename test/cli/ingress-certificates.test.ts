@@ -8,11 +8,11 @@ import { EngineHost } from '../support/engine-host.ts';
 import { serviceFixture } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 
-test('ingress acme enables ACME only with accepted terms, and disables it', async (t) => {
+test('cert acme enables ACME only with accepted terms, and disables it', async (t) => {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
   const acme = async (...args: string[]) => {
-    const command = [CLI, '--host', `unix://${host.socketPath}`, 'ingress', 'acme', ...args];
+    const command = [CLI, '--host', `unix://${host.socketPath}`, 'cert', 'acme', ...args];
     return (await promisify(execFile)(process.execPath, command)).stdout;
   };
   // The test host has a fake in place of the connection to the directory.

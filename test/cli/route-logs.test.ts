@@ -48,7 +48,10 @@ test('route logs merges the nodes by time, as text or JSON', async (t) => {
     '',
   ]);
   t.regex(stderr, /the access log is off: .* "shoal route proxy update --access-log yes"/);
-  t.regex((await shoal('ingress', 'update', '--access-log', 'yes')).stdout, /Access log: +yes/);
+  t.regex(
+    (await shoal('route', 'proxy', 'update', '--access-log', 'yes')).stdout,
+    /Access log: +yes/,
+  );
   const json = await shoal('route', 'logs', '--filter', 'status=5xx', '--format', 'json');
   t.is(json.stderr, '');
   t.like(JSON.parse(json.stdout), { Node: 'h2', Path: '/b', Status: 502 });

@@ -50,7 +50,7 @@ test('env files, Compose files and JSON bodies are read regardless of how an edi
   );
 
   await writeFile(file, Buffer.from('{\\rtf1 SWMTKN}'));
-  await t.throwsAsync(shoal('swarm', 'join', '--token-file', file, 'h1:2377'), {
+  await t.throwsAsync(shoal('node', 'join', '--token-file', file, 'h1:2377'), {
     message: /file cannot be read: the file is rich text \(RTF\), not plain text\. Save it/,
   });
 });

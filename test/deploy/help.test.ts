@@ -27,11 +27,9 @@ test('shoal local prints help for --help in any position, and creates nothing', 
   });
 });
 
-test('shoal setup prints help for --help after other arguments', async (t) => {
-  for (const name of [['node', 'setup'], ['setup']]) {
-    const { stdout } = await run(SHOAL, [...name, 'now', '--help']);
-    t.regex(stdout, /^Usage: shoal node setup/);
-  }
+test('shoal node setup prints help for --help after other arguments', async (t) => {
+  const { stdout } = await run(SHOAL, ['node', 'setup', 'now', '--help']);
+  t.regex(stdout, /^Usage: shoal node setup/);
 });
 
 test('--help of every other command prints its usage instead of running it', (t) => {

@@ -2,8 +2,8 @@
 import { readdirSync } from 'node:fs';
 import test from 'ava';
 import { checkedServiceSpec } from '../../agent/api/engine/routes/services.ts';
-import { readCommandLine, splitCommandLine } from '../../cli/command-line/io/command-line.ts';
-import { namedCommands } from '../../cli/command-line/lookup.ts';
+import { readCommandLine } from '../../cli/command-line/io/command-line.ts';
+import { lookUp, namedCommands } from '../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../cli/commands/all.ts';
 import { buildsOfCompose } from '../../cli/stack/load/builds.ts';
 import {
@@ -62,15 +62,14 @@ function commandError(line: string): string | undefined {
   if (args === undefined) return 'a quote is not closed';
   // cli/main.ts handles the relay before it parses the arguments.
   if (args[0] === 'relay') return undefined;
-  const { words, path } = splitCommandLine(args, namedCommands(COMMANDS));
-  if (!`${words.join(' ')} `.startsWith(`${path} `.trimStart()))
-    return `the current name is "${path}"`;
   try {
     readCommandLine(args, COMMANDS);
     return undefined;
   } catch (error) {
     // The text can refer to a group of commands.
-    return args.join(' ') === path ? undefined : messageOf(error);
+    return args.join(' ') === lookUp(args, namedCommands(COMMANDS)).path
+      ? undefined
+      : messageOf(error);
   }
 }
 
@@ -106,7 +105,7 @@ function withFileIds(spec: unknown): unknown {
   );
 }
 
-test('every shoal command in the guides is valid, and has its current name', (t) => {
+test('every shoal command in the guides is valid', (t) => {
   const commands = PAGES.flatMap((page) =>
     commandsOf('shoal', readPage(page)).map((line) => ({ page, line, error: commandError(line) })),
   );
@@ -164,8 +163,8 @@ for (const [page, expected] of [
 }
 
 for (const [line, error] of [
-  ['swarm init', /current name is "cluster create"/],
-  ['--context prod ingress inspect', /current name is "route proxy inspect"/],
+  ['swarm init', /unknown command/],
+  ['--context prod ingress inspect', /unknown command/],
   ['node drain h2 --wiat', /--wiat/],
   ['node delete h2', /delete/],
   ['lanuch', /lanuch/],

@@ -352,7 +352,7 @@ test.serial('the token API follows the role of a node, until it is turned off', 
   await becomes(h1, '200');
   t.regex(await cluster.shoal(h1, 'cluster', 'update', '--no-dashboard'), /still accepts API/);
   await becomes(h1, '404');
-  t.regex(await cluster.shoal(h1, 'swarm', 'update', '--no-token-api'), /is off/);
+  t.regex(await cluster.shoal(h1, 'cluster', 'update', '--no-token-api'), /is off/);
   await becomes(h1, CLOSED);
 });
 

@@ -36,7 +36,7 @@ test.after.always(() => (process.env.KEEP ? undefined : cluster.down()));
 
 /** Runs `shoal alert sink` against h2. */
 function alertSink(command: string, input = ''): Promise<Output> {
-  const args = ['-H', `unix://${cluster.host(2).socket}`, 'alert-sink', ...command.split(' ')];
+  const args = ['-H', `unix://${cluster.host(2).socket}`, 'alert', 'sink', ...command.split(' ')];
   return new Promise((resolve) => {
     const child = execFile(`${DEPLOY}/shoal`, args, (_, stdout, stderr) =>
       resolve({ code: child.exitCode ?? -1, stdout, stderr }),

@@ -251,11 +251,14 @@ test.serial('a drill serves its ports, and its tasks reach nothing outside', asy
     '--passphrase-file',
     join(folder, 'passphrase.txt'),
   ];
-  await cluster.shoal(original, 'cluster', 'backup', ...backup);
+  await cluster.shoal(original, 'backup', 'create', 'cluster', ...backup);
   const drill = await cluster.add('h4');
   drillHost = drill;
   const flags = ['--drill', '--advertise-addr', drill.address];
-  t.regex(await cluster.shoal(drill, 'cluster', 'restore', ...backup, ...flags), /is a drill/);
+  t.regex(
+    await cluster.shoal(drill, 'backup', 'restore', 'cluster', ...backup, ...flags),
+    /is a drill/,
+  );
   t.regex(await cluster.ok(drill, 'info -f {{.Warnings}}'), /is a drill/);
   await t.throwsAsync(cluster.shoal(drill, 'backup', 'resume'), { message: /is a drill/ });
   await cluster.ok(drill, 'node rm --force h3');
@@ -378,10 +381,10 @@ test.serial('a volume can be transferred to another host as an archive', async (
     cluster.ok(host, `run --rm --pull never -v ${volume}:/data ${IMAGE} sh -c`, script);
   await inVolume('data', 'echo kept >/data/file; ln -s file /data/link; chmod 600 /data/file');
   const archive = join(folder, 'data.tar.gz');
-  await cluster.shoal(host, 'volume', 'backup', 'data', archive);
-  await cluster.shoal(host, 'volume', 'restore', 'copy', archive);
+  await cluster.shoal(host, 'backup', 'create', 'volume', 'data', archive);
+  await cluster.shoal(host, 'backup', 'restore', 'volume', 'copy', archive);
   t.is(await inVolume('copy', 'cat /data/link; stat -c %a /data/file'), 'kept\n600');
-  await t.throwsAsync(() => cluster.shoal(host, 'volume', 'restore', 'data', archive), {
+  await t.throwsAsync(() => cluster.shoal(host, 'backup', 'restore', 'volume', 'data', archive), {
     message: /data/,
   });
 });

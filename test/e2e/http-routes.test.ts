@@ -131,7 +131,7 @@ async function certificateOn(host: Host, hostName: string): Promise<X509Certific
 async function renew(hostName: string, hosts: readonly Host[]): Promise<void> {
   const [manager = cluster.host(1)] = hosts;
   const { serialNumber } = await certificateOn(manager, hostName);
-  await cluster.shoal(manager, 'ingress', 'certificate', 'renew', hostName);
+  await cluster.shoal(manager, 'cert', 'renew', hostName);
   for (const host of hosts) {
     await until(
       `a new certificate on ${host.name}`,
@@ -161,7 +161,7 @@ async function listensOnWebPorts(host: Host): Promise<boolean> {
 test.serial('without routes, no proxy runs and ports 80 and 443 are free', async (t) => {
   await cluster.shoal(
     cluster.host(1),
-    ...['ingress', 'acme', 'enable', '--directory', pebble.directory, '--accept-terms'],
+    ...['cert', 'acme', 'enable', '--directory', pebble.directory, '--accept-terms'],
     ...['--email', 'admin@example.com', '--ca-root', join(directory, 'acme.pem')],
   );
   for (const host of cluster.hosts) {
@@ -360,7 +360,7 @@ test.serial('a wrong port is explained, and a correction needs no new task', asy
 
 test.serial('no request is lost and no WebSocket is closed by any change', async (t) => {
   const manager = cluster.host(1);
-  await cluster.shoal(manager, 'ingress', 'update', '--access-log', 'yes');
+  await cluster.shoal(manager, 'route', 'proxy', 'update', '--access-log', 'yes');
   const [api, chat] = ['api.example.com', 'chat.example.com'];
   await createApp(
     cluster,

@@ -256,21 +256,37 @@ test.serial('a backup restores the cluster on new hosts', async (t) => {
   if (file === undefined || pass === undefined || wrong === undefined) throw new Error('no paths');
   await writeFile(pass, 'correct horse\n');
   await writeFile(wrong, 'battery staple\n');
-  const made = await cluster.shoal(h1, 'cluster', 'backup', file, '--passphrase-file', pass);
+  const made = await cluster.shoal(
+    h1,
+    'backup',
+    'create',
+    'cluster',
+    file,
+    '--passphrase-file',
+    pass,
+  );
   t.regex(made, /objects of cluster/);
   t.is((await stat(file)).mode & 0o777, 0o600);
-  const again = cluster.shoal(h1, 'cluster', 'backup', file, '--passphrase-file', pass);
+  const again = cluster.shoal(h1, 'backup', 'create', 'cluster', file, '--passphrase-file', pass);
   await t.throwsAsync(again, { message: /already exists: choose another file/ });
-  const inUse = cluster.shoal(h1, 'cluster', 'restore', file, '--passphrase-file', pass);
+  const inUse = cluster.shoal(h1, 'backup', 'restore', 'cluster', file, '--passphrase-file', pass);
   await t.throwsAsync(inUse, { message: /already part of a swarm/ });
   const token = await cluster.ok(h1, 'swarm', 'join-token', '-q', 'worker');
 
   await Promise.all(cluster.hosts.map(({ name }) => cluster.local('remove', '--host', name)));
   const [h5, h6] = [await cluster.add('h5'), await cluster.add('h6')];
   cluster.hosts = [h5, h6];
-  const refused = cluster.shoal(h5, 'cluster', 'restore', file, '--passphrase-file', wrong);
+  const refused = cluster.shoal(
+    h5,
+    'backup',
+    'restore',
+    'cluster',
+    file,
+    '--passphrase-file',
+    wrong,
+  );
   await t.throwsAsync(refused, { message: /the passphrase is wrong/ });
-  await cluster.shoal(h5, 'cluster', 'restore', file, '--passphrase-file', pass);
+  await cluster.shoal(h5, 'backup', 'restore', 'cluster', file, '--passphrase-file', pass);
   await cluster.ok(h6, 'swarm', 'join', '--token', token, `${h5.address}:2377`);
   await cluster.ready(h5, 2);
   await cluster.running(h5, 'web', 6);

@@ -92,7 +92,7 @@ async function switchUnderLoad(isEnabled: boolean) {
     '8080/large',
   );
   const replies = await around('neighbor', ['bash', '-c', HOLD, manager.address], () =>
-    cluster.shoal(manager, 'swarm', 'update', isEnabled ? '--mesh' : '--no-mesh'),
+    cluster.shoal(manager, 'cluster', 'update', isEnabled ? '--mesh' : '--no-mesh'),
   );
   return { failed: (await stop()).failed, replies };
 }
@@ -208,7 +208,7 @@ test.serial(
       return !(await cluster.shoal(manager, 'node', 'ls')).includes('outward only');
     });
     t.is(await cluster.shoal(manager, 'exec', 'web.h4', 'sh', '-c', 'echo $NODE'), 'h4\n');
-    await t.throwsAsync(cluster.shoal(manager, 'swarm', 'update', '--no-mesh'), {
+    await t.throwsAsync(cluster.shoal(manager, 'cluster', 'update', '--no-mesh'), {
       message: /cannot disable the mesh: node h[45] is reachable only through the mesh/,
     });
   },

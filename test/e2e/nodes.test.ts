@@ -42,7 +42,7 @@ test.serial('a host joins with a token as a worker, and leaves again', async (t)
   t.regex(wrong.stderr, /token/);
   t.regex(await cluster.ok(host, 'info'), /Swarm: inactive/);
 
-  const made = await cluster.shoal(manager, 'swarm', 'join-token', 'worker', '--label=zone=b');
+  const made = await cluster.shoal(manager, 'cluster', 'join-token', 'worker', '--label=zone=b');
   const labelled = made.trim();
   await cluster.ok(
     host,

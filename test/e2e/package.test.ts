@@ -135,7 +135,9 @@ test.serial('the client installs offline, and needs only Node', async (t) => {
   await symlink(process.execPath, join(bin, 'node'));
   const env = { PATH: bin, DOCKER_HOST: socket };
   t.regex(await run('shoal', ['service', 'ls'], env), /talk/);
-  await t.throwsAsync(run('shoal', ['setup'], env), { message: /runs only on a Linux host/ });
+  await t.throwsAsync(run('shoal', ['node', 'setup'], env), {
+    message: /runs only on a Linux host/,
+  });
   const source = join(client, 'lib/node_modules/shoal-client/dist/server-source.tgz');
   t.regex(await run('tar', ['-tzf', source]), /^deploy\/debian\/build-on-server\.sh$/m);
 });

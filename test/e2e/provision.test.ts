@@ -158,7 +158,7 @@ test.serial("deploy serves the README's file over HTTPS from tasks on every node
   t.regex((await laptop.run(STATUS)).stdout, /https:\/\/shop\.example\.com/);
 });
 
-test.serial('node remove moves the data off the manager that the client uses', async (t) => {
+test.serial('node rm moves the data off the manager that the client uses', async (t) => {
   const [first, second] = [cluster.host(1), cluster.host(2)];
   await cluster.create(
     first,
@@ -194,12 +194,12 @@ test.serial('node remove moves the data off the manager that the client uses', a
   await until('h1 to leave', async () => (await stateOf(1)) === 'inactive');
 });
 
-test.serial('node remove needs --force for anonymous volumes with files', async (t) => {
+test.serial('node rm needs --force for anonymous volumes with files', async (t) => {
   const [manager, worker] = [cluster.host(2), cluster.host(4)];
   // Unlike the context, this has no address of h4.
   const colleague = 'shoal --host ssh://root@203.0.113.2';
   const refusal = async () => {
-    const { code, stdout } = await laptop.run(`${colleague} node remove h4`);
+    const { code, stdout } = await laptop.run(`${colleague} node rm h4`);
     t.is(code, 1);
     t.is(await cluster.ok(manager, 'node inspect -f {{.Spec.Availability}} h4'), 'active');
     return stdout;
@@ -218,7 +218,7 @@ test.serial('node remove needs --force for anonymous volumes with files', async 
   await cluster.ok(manager, 'node update --label-rm', SSH_ADDRESS_LABEL, 'h4');
   t.regex(await refusal(), /of container solo/);
 
-  const forced = await laptop.ok(`${colleague} node remove --force --deadline 3s h4`);
+  const forced = await laptop.ok(`${colleague} node rm --force --deadline 3s h4`);
   t.log(forced);
   t.regex(forced, /does not move off h4.*anonymous volume.*h4 was removed/s);
   t.regex(forced, /task cache\.1 is pending/);
@@ -226,7 +226,7 @@ test.serial('node remove needs --force for anonymous volumes with files', async 
   t.is(await cluster.ok(worker, `run --rm --volumes-from solo ${IMAGE} cat /db/row`), 'kept');
 });
 
-test.serial('node remove needs --force for a node that is down', async (t) => {
+test.serial('node rm needs --force for a node that is down', async (t) => {
   await cluster.local('kill', '--host', 'h5');
   await until('h5 to be down', async () => / h5 .* Down /.test(await laptop.ok('shoal node ls')));
   t.regex((await laptop.run('shoal node rm h5')).stdout, /it is down/);

@@ -305,7 +305,7 @@ test.serial(
     await cluster.ok(manager, 'service update -d --env-add A=b tried');
     await until('the update to wait', async () => (await state()) === 'paused');
     t.is(await updated(), 1);
-    await shoal('service', 'promote', 'tried');
+    await shoal('rollout', 'promote', 'tried');
     await until('the update to be completed', async () => (await state()) === 'completed');
     t.is(await updated(), 3);
     t.regex(await cluster.ok(manager, 'service logs tried'), /farewell/);
@@ -324,7 +324,7 @@ const BRISK = '-d --no-resolve-image --update-monitor 100ms --stop-signal KILL';
 
 test.serial('an update is paused, resumed, stopped by its deadline and aborted', async (t) => {
   const manager = cluster.host(2);
-  const rollout = (action: string) => cluster.shoal(manager, 'service', action, 'stuck');
+  const rollout = (action: string) => cluster.shoal(manager, 'rollout', action, 'stuck');
   const update = 'service update -d --no-resolve-image';
   const says = (words: RegExp) =>
     until(`the update to say ${words}`, async () =>

@@ -73,9 +73,9 @@ test.serial(
 
     // The cluster's policy also applies to workers, and to images that the host's own policy allows.
     const h2 = cluster.host(2);
-    await shoal(h1, 'cluster', 'policy', '--signed-by', 'other.pub');
+    await shoal(h1, 'image', 'policy', '--signed-by', 'other.pub');
     await cluster.ok(h1, 'swarm update --task-history-limit 3');
-    t.regex(await shoal(h1, 'cluster', 'policy'), /^all images: must be signed by/);
+    t.regex(await shoal(h1, 'image', 'policy'), /^all images: must be signed by/);
     const refused = await until('the worker to refuse', async () => {
       const { stderr } = await cluster.docker(h2, 'run --rm shoal-web:1 echo', 'ran');
       return stderr || undefined;
@@ -89,7 +89,7 @@ test.serial(
     await shoal(h1, 'image', 'sign', '--key', 'other.key', 'own:1');
     await cluster.ok(h1, 'service create -d --name own --mode global own:1');
     await cluster.running(h1, 'own', 2);
-    await shoal(h1, 'cluster', 'policy', '--off');
+    await shoal(h1, 'image', 'policy', '--off');
     await until('the worker to let it run', () =>
       cluster.ok(h2, 'run --rm shoal-web:1 echo', 'ran'),
     );
@@ -114,7 +114,7 @@ test.serial(
       writeFileSync(db, JSON.stringify({ id: 'CVE-1', database_specific: severity, affected }));
     };
     know('1.3.0');
-    await shoal(h1, 'cluster', 'policy', '--vulnerability-db', db, '--severity', 'high');
+    await shoal(h1, 'image', 'policy', '--vulnerability-db', db, '--severity', 'high');
     const refusal =
       /rejected by the image policy of the cluster: .*has known vulnerabilities: CVE-1 \(high\) in left-pad 1\.2\.0, fixed in 1\.3\.0/;
     for (const host of [h1, h2]) {
@@ -140,6 +140,6 @@ test.serial(
     t.is((await cluster.running(h1, 'app', 2)).length, 2);
     const { stdout } = await runShoal(h1, 'image', 'policy', '--signed-by', 'ci.pub');
     t.regex(stdout, /must have no vulnerabilities.*\n.*must be signed/);
-    await shoal(h1, 'cluster', 'policy', '--off');
+    await shoal(h1, 'image', 'policy', '--off');
   },
 );

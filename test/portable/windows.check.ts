@@ -100,8 +100,8 @@ test.serial('npm installs the client, which rejects the commands of hosts', asyn
   t.regex(await succeed(['cmd', '/c', 'shoal', '--version']), /^shoal \d/);
   t.is((await wine.run(['cmd', '/c', 'shoal', 'unknown'])).code, 2);
   t.regex(await shoal('--version'), /^shoal \d/);
-  for (const command of ['setup', 'local']) {
-    const { code, stderr } = await wine.run([...SHOAL, command]);
+  for (const command of ['node setup', 'local']) {
+    const { code, stderr } = await wine.run([...SHOAL, ...command.split(' ')]);
     t.is(code, 1);
     t.regex(stderr, /runs only on a Linux host/);
   }
@@ -165,9 +165,9 @@ test.serial('cp reports the files that Windows cannot store', async (t) => {
 });
 
 test.serial('a backup is written to a Windows path, and a restore reads it', async (t) => {
-  await shoal('cluster', 'backup', 'C:\\back\\cluster.backup');
+  await shoal('backup', 'create', 'cluster', 'C:\\back\\cluster.backup');
   const { stderr } = await wine.run(
-    [...SHOAL, 'cluster', 'restore', 'C:\\back\\cluster.backup'],
+    [...SHOAL, 'backup', 'restore', 'cluster', 'C:\\back\\cluster.backup'],
     inProject(),
   );
   t.regex(stderr, /already/);

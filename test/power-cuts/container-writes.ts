@@ -78,7 +78,7 @@ export const CONTAINER_WRITES: Readonly<Record<string, Write>> = {
   async 'volume-restore'(context) {
     const { host, docker, directory, name } = context;
     execFileSync('tar', ['-cf', 'volume.tar', 'data'], { cwd: directory });
-    await host.shoal('volume', 'restore', name, `${directory}/volume.tar`);
+    await host.shoal('backup', 'restore', 'volume', name, `${directory}/volume.tar`);
     return async () => {
       await assertFiles(context, `-v ${name}:/data ${IMAGE}`);
       await docker(`volume rm ${name}`);

@@ -44,7 +44,7 @@ export async function loadCommandLine(
   try {
     if (entry !== undefined) return readCommandLine(args, [entry]);
   } catch (error) {
-    // An alias and the advice in a usage error can refer to other entries.
+    // The advice in a usage error can refer to other entries.
     if (!(error instanceof UsageError)) throw error;
   }
   return readCommandLine(args, await loadAll());

@@ -1,6 +1,5 @@
 // Rewrites a command line with the flags of `docker compose` to one with Shoal's flags.
 
-import { ALIASES } from '../aliases.ts';
 import { UnknownWordError } from '../arguments.ts';
 import { type Command, type FlagSyntax, type Flags, GLOBAL_FLAGS } from '../command.ts';
 import {
@@ -24,7 +23,7 @@ export function withLeadingFlags(
 ): readonly string[] {
   const tokens = tokensOf(args, known);
   const start = tokens.find(({ kind }) => kind !== 'option')?.index ?? args.length;
-  const names = [...nextWords('', commands), ...Object.keys(ALIASES), 'help'];
+  const names = [...nextWords('', commands), 'help'];
   for (const { index } of tokens.filter((token) => token.index < start)) {
     const [word = '', next = '--'] = args.slice(index);
     const isFile = word === '-f' && !/^-./.test(next) && !names.includes(next);

@@ -1,7 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { ALIASES } from '../../../cli/command-line/aliases.ts';
 import { loadCommandLine, readCommandLine } from '../../../cli/command-line/io/command-line.ts';
 import { lookUp, namedCommands } from '../../../cli/command-line/lookup.ts';
 import { COMMANDS } from '../../../cli/commands/all.ts';
@@ -10,20 +9,20 @@ import { CLI } from '../../support/cli.ts';
 
 const NAMED = namedCommands(COMMANDS);
 
-/** Command lines with their positional arguments after `|`. `aliases.test.ts` checks the complete list of each release. */
+/** Command lines with their positional arguments after `|`. `released-commands.test.ts` checks the complete list of the last release. */
 const LINES = `
 info
 doctor
-swarm init --advertise-addr=A --listen-addr=A --data-path-port=1 --mesh
-swarm update --mesh
-swarm join --token=T --token-file=F --advertise-addr=A --listen-addr=A | h:2377
-swarm join-token | worker
-swarm unlock-key
-swarm unlock --key-file=F
-swarm leave --force
+cluster create --advertise-addr=A --listen-addr=A --data-path-port=1 --mesh
+cluster update --mesh
+node join --token=T --token-file=F --advertise-addr=A --listen-addr=A | h:2377
+cluster join-token | worker
+cluster unlock-key
+node unlock --key-file=F
+node leave --force
 node ls --stale
 node add --manager --checksums=F --advertise-addr=A | server
-node remove --force --deadline=D | h1
+node rm --force --deadline=D | h1
 service create --name=N --replicas=1 --mode=M --max-concurrent=1 --limit-memory=1 --limit-cpu=1 --detach -d | web:1 sh
 service create --network=N --publish=1 -p=1 --env=A=b -e=A=b --env-file=F --label=a=b -l=a=b --constraint=C | web:1
 service ls --stale
@@ -68,9 +67,9 @@ image generate-key --output=P --passphrase-file=F
 image sign --key=F --passphrase-file=F | web:1
 image verify --key=F | web:1
 cluster init --acme-email=E --accept-terms --acme-directory=U --acme-ca-root=F --name=N --no-mesh | server
-cluster backup --passphrase-file=F | backup
-cluster restore --passphrase-file=F --advertise-addr=A | backup
-cluster policy --signed-by=F --for=R --off
+backup create cluster --passphrase-file=F | backup
+backup restore cluster --passphrase-file=F --advertise-addr=A | backup
+image policy --signed-by=F --for=R --off
 backup schedule --to=T --passphrase-secret=S --endpoint=U --region=R --credentials-secret=S --ca-secret=S | @daily
 backup schedule --time-zone=Z --keep=1 --keep-days=1 | @daily
 backup now
@@ -79,14 +78,14 @@ backup accept | name
 backup verify --all --passphrase-file=F
 backup resume
 backup off
-cluster hosts --max=1 --min=1 --adding=1 --pending=1s --join-within=1m --idle=1m --cool-down=1m --pack=yes
+node autoscale --max=1 --min=1 --adding=1 --pending=1s --join-within=1m --idle=1m --cool-down=1m --pack=yes
 cluster upgrade --checksums=F --backup-file=F --passphrase-file=F --no-backup --batch=1 --timeout=D --force --ssh=S --detach -d | package
 cluster reboot --force --timeout=D --lb-delay=D --allow-downtime --dry-run --window=W --time-zone=Z --detach -d | h1
 cluster maintenance --allow-downtime --detach -d | pause
-service pause | web
-service resume --allow-downtime | web
-service promote | web
-service abort --detach -d | web
+rollout pause | web
+rollout resume --allow-downtime | web
+rollout promote | web
+rollout abort --detach -d | web
 service plan --file=F
 service plan | create
 service rebalance --budget=1 --detach -d | web
@@ -104,8 +103,8 @@ token create --user=U --role=R --prefix=P --label=a=b --expires=1h | deploy
 token ls
 token rm | deploy
 audit --since=1h --user=U --limit=5
-volume backup --pause | data data.tar.gz
-volume restore | data data.tar.gz
+backup create volume --pause | data data.tar.gz
+backup restore volume | data data.tar.gz
 volume move --to=H2 --from=H1 --remove-source --allow-downtime | data
 migrate --from=A --plan --yes -y --service=S --stop-old --no-stop-old --live --volumes-copied
 migrate --from=A --rollback
@@ -186,7 +185,7 @@ test('short flags can be combined, flags can repeat, and arguments after -- are 
     flags: { detach: true, publish: ['80', '81'], name: 'b' },
     rest: ['web:1', 'sh', '--name', '-d'],
   });
-  t.like(read('swarm join --token-file - h:2377'), { flags: { 'token-file': '-' } });
+  t.like(read('node join --token-file - h:2377'), { flags: { 'token-file': '-' } });
 });
 
 test('the command that exec runs keeps its own flags', (t) => {
@@ -229,12 +228,12 @@ for (const [line, message] of [
   ],
   ['service create --name --detach web', '--name needs a value: --name=VALUE'],
   ['service create web --name', '--name needs a value: --name=VALUE'],
-  ['swarm leave --force=yes', '--force takes no value'],
-  ['swarm leave h2', 'this command accepts no arguments, but got "h2"'],
+  ['node leave --force=yes', '--force takes no value'],
+  ['node leave h2', 'this command accepts no arguments, but got "h2"'],
   ['--hots h1 node ls', 'unknown flag --hots: did you mean --host?'],
   ['rollout', '"shoal rollout" requires a subcommand: pause, resume, promote, abort'],
   ['alert', '"shoal alert" requires a subcommand: ls, sink'],
-  ['alert-sink', '"shoal alert sink" requires a subcommand: add, ls, test, rm'],
+  ['alert sink', '"shoal alert sink" requires a subcommand: add, ls, test, rm'],
 ] as const) {
   test(`the parser rejects "${line}"`, (t) => {
     t.throws(() => read(line), { message });
@@ -329,7 +328,6 @@ test('loadCommandLine() imports only the entry that the first word names', async
 
 test('loadCommandLine() has the same result or error as readCommandLine() with all entries', async (t) => {
   const lines = [
-    ...Object.keys(ALIASES),
     ...COMMANDS.map(({ name }) => `${name} --help`),
     ...LINES.trim().replaceAll('| ', '').split('\n'),
     ...['service', 'service lst', 'service ls --autolock', 'constructor', 'help service ls'],

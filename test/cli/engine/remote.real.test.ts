@@ -259,7 +259,7 @@ test.serial('a context skips the servers that are down or are not managers', asy
   t.regex(stderr, /refused.*is shoald running.*not an active manager.*using ssh:\S+\d\n/s);
 
   const before = sshd.logins();
-  const leave = await shoal('--context', 'prod', 'swarm', 'leave', '--force').done;
+  const leave = await shoal('--context', 'prod', 'node', 'leave', '--force').done;
   t.is(leave.code, 1);
   t.regex(leave.stderr, /does not use another manager/);
   t.is(sshd.logins(), before);

@@ -118,16 +118,16 @@ test('node drain --wait waits for a replacement that starts, and warns about one
   t.regex(output, /shoal: task db.2 is pending: no suitable node\nh2 is drained\n$/);
 });
 
-test('node remove --force does not touch a running node that has a blocker', async (t) => {
-  const { isSuccess, output, writes } = await shoal(t, 'node remove h2 --force --deadline 0s', {
+test('node rm --force does not touch a running node that has a blocker', async (t) => {
+  const { isSuccess, output, writes } = await shoal(t, 'node rm h2 --force --deadline 0s', {
     [PREVIEW]: previewOf('a backup is running'),
   });
   t.deepEqual([isSuccess, writes], [false, []]);
   t.regex(output, /cannot remove h2 yet: a backup is running/);
 });
 
-test('node remove waits for a blocker that appears during the drain', async (t) => {
-  const { output, writes } = await shoal(t, 'node remove h2 --force', {
+test('node rm waits for a blocker that appears during the drain', async (t) => {
+  const { output, writes } = await shoal(t, 'node rm h2 --force', {
     'GET /nodes/h2': node({ Availability: 'drain' }),
     [PREVIEW]: { inTurn: ['', '', '', 'a backup is running', ''].map(previewOf) },
   });
@@ -135,9 +135,9 @@ test('node remove waits for a blocker that appears during the drain', async (t) 
   t.is(writes.at(-1)?.call, 'DELETE /nodes/h2');
 });
 
-test('node remove --force does not abandon a volume that only waits for replicas', async (t) => {
+test('node rm --force does not abandon a volume that only waits for replicas', async (t) => {
   const Move = { Phase: 'copying', Problem: REASON, CopiedBytes: 0 };
-  const { output, writes } = await shoal(t, 'node remove h2 --force --deadline 0s', {
+  const { output, writes } = await shoal(t, 'node rm h2 --force --deadline 0s', {
     'GET /nodes/h2': node({ Availability: 'drain' }),
     'GET /cluster/volume-locations': [{ ID: 'v', Volume: 'data', Move, PendingCleanups: [] }],
   });

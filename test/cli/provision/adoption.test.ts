@@ -7,8 +7,8 @@ for (const [title, change, needsMesh, expected] of [
   ['a repeated command', {}, true, /^$/],
   ['an interrupted command', { isProvisioned: false, hasServices: false }, true, /^$/],
   ['another cluster with services', { isProvisioned: false }, true, /has services/],
-  ['a missing mesh', { hasMesh: false }, true, /swarm update --mesh/],
-  ['an unwanted mesh', {}, false, /swarm update --no-mesh/],
+  ['a missing mesh', { hasMesh: false }, true, /cluster update --mesh/],
+  ['an unwanted mesh', {}, false, /cluster update --no-mesh/],
 ] as const) {
   test(`adoptionProblem() evaluates ${title}`, (t) => {
     t.regex(adoptionProblem({ ...OWN, ...change }, needsMesh) ?? '', expected);

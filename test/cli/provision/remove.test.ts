@@ -11,7 +11,7 @@ import { requireContext, writeContext } from '../../../cli/engine/io/contexts.ts
 import { certificatesOf } from '../../support/certificates.ts';
 import { CLI } from '../../support/cli.ts';
 
-test("node remove reaches another manager with the context's TLS files", async (t) => {
+test("node rm reaches another manager with the context's TLS files", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'shoal-remove-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const { authority, leaf } = certificatesOf('localhost');
@@ -53,7 +53,7 @@ test("node remove reaches another manager with the context's TLS files", async (
     writeFileSync(join(tlsDirectory, `${name}.pem`), pem);
 
   const env = { DOCKER_CONFIG: directory, DOCKER_CONTEXT: 'prod' };
-  const args = [CLI, 'node', 'remove', '--force', 'h1'];
+  const args = [CLI, 'node', 'rm', '--force', 'h1'];
   const { stderr } = await promisify(execFile)(process.execPath, args, { env });
   t.regex(stderr, /gives up the data on h1:\n {2}host path \/srv\/db/);
   t.deepEqual(writes, [

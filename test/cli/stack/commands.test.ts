@@ -295,9 +295,9 @@ test.serial('the ingress settings survive docker swarm update', async (t) => {
     '--trusted-proxy',
     '10.0.0.7',
   );
-  await shoal('ingress', 'update', '--constraint', '', '--https-port', '8443');
+  await shoal('route', 'proxy', 'update', '--constraint', '', '--https-port', '8443');
   await docker('swarm', 'update', '--task-history-limit', '4');
-  t.deepEqual(JSON.parse(await shoal('ingress', 'inspect', '--format', 'json')), {
+  t.deepEqual(JSON.parse(await shoal('route', 'proxy', 'inspect', '--format', 'json')), {
     Constraints: [],
     HTTPPort: 80,
     HTTPSPort: 8443,

@@ -48,38 +48,42 @@ async function daemon(t: ExecutionContext, responses: Readonly<Record<string, un
   return { shoal, directory, removed, urls };
 }
 
-test('volume backup rejects the source of a move, unless it was renamed', async (t) => {
+test('backup create volume rejects the source of a move, unless it was renamed', async (t) => {
   const { shoal, directory } = await daemon(t, {
     '/volumes/data': { Status: { Outdated: true, MovedTo: 'h3' } },
     '/volumes/old': { Status: { Outdated: true, MovedTo: 'h3', OriginalName: 'data' } },
   });
-  await t.throwsAsync(shoal('volume backup data data.tar'), { message: /outdated.* node h3/ });
-  await shoal('volume backup old old.tar');
+  await t.throwsAsync(shoal('backup create volume data data.tar'), {
+    message: /outdated.* node h3/,
+  });
+  await shoal('backup create volume old old.tar');
   t.deepEqual((await readdir(directory)).sort(), ['old.tar', 'socket']);
 });
 
-test('volume backup pauses the containers unless a flag or the label requests a live copy', async (t) => {
+test('backup create volume pauses the containers unless a flag or the label requests a live copy', async (t) => {
   const { shoal, urls } = await daemon(t, {
     '/volumes/db': { Labels: null },
     '/volumes/files': { Labels: { 'shoal.backup': 'live' } },
   });
   const lines = ['db 1.tar', 'db 2.tar --no-pause', 'files 3.tar', 'files 4.tar --pause'];
-  for (const line of lines) await shoal(`volume backup ${line}`);
+  for (const line of lines) await shoal(`backup create volume ${line}`);
   t.deepEqual(
     urls.filter((url) => url.includes('/archive')).map((url) => url.endsWith('&pause=1')),
     [true, false, false, true],
   );
 });
 
-test('volume backup names the node that has the volume', async (t) => {
+test('backup create volume names the node that has the volume', async (t) => {
   const row = { Name: 'data', Copy: 'current', Nodes: [{ Hostname: 'h2', Role: 'local' }] };
   const { shoal } = await daemon(t, {
     '/cluster/volumes': { Volumes: [row] },
     '/volumes/data': { message: 'no such volume' },
     '/volumes/none': { message: 'no such volume' },
   });
-  await t.throwsAsync(shoal('volume backup data a.tar'), { message: /on h2 \(current\).*--host/ });
-  await t.throwsAsync(shoal('volume backup none a.tar'), { message: /no such volume/ });
+  await t.throwsAsync(shoal('backup create volume data a.tar'), {
+    message: /on h2 \(current\).*--host/,
+  });
+  await t.throwsAsync(shoal('backup create volume none a.tar'), { message: /no such volume/ });
 });
 
 test('volume use warns that the source of a move lacks later changes', async (t) => {

@@ -149,7 +149,7 @@ export const STEPS: Readonly<Record<string, (scenario: Scenario) => Promise<stri
 
   async preinstalled(scenario) {
     await shoal('service', 'scale', '--detach', 'site_s2=0');
-    await shoal('node', 'remove', 's2');
+    await shoal('node', 'rm', 's2');
     // This is the state after a plain `apt install`.
     await on('s2', 'dpkg --purge wireguard-tools');
     await shoal(...add(scenario));
