@@ -1,5 +1,6 @@
 /* Lists a container's changes to its image by reading the overlayfs layers. */
 #include "tool.h"
+#include <fnmatch.h>
 #include <strings.h>
 #include <sys/xattr.h>
 
@@ -138,6 +139,18 @@ bool is_listed_in(const char *list, const char *whole, const char *name) {
   return false;
 }
 
+/* Reports whether `list_written` omits the current directory. The list ends with the exceptions, which are patterns of
+ * whole paths that start with "!". */
+static bool is_skipped(const char *name) {
+  if (!is_listed_in(skipped_directories, path, name)) return false;
+  for (const char *at = strstr(skipped_directories, ":!"); at != NULL; at = strstr(at + 1, ":!")) {
+    char pattern[256];
+    snprintf(pattern, sizeof pattern, "%.*s", (int)strcspn(at + 2, ":"), at + 2);
+    if (fnmatch(pattern, path, FNM_CASEFOLD) == 0) return false;
+  }
+  return true;
+}
+
 /* Lists a regular file, unless only its owner or mode differs from the image's file `before`. */
 static void list_content(const struct stat *s, const struct stat *before) {
   if (before != NULL && s->st_size == before->st_size && same_time(&s->st_mtim, &before->st_mtim)) return;
@@ -241,7 +254,7 @@ static void look(int upper, const int *lower, int layers, const char *name) {
   bool is_listed = false;
   if (skipped_directories != NULL) {
     if (S_ISREG(s.st_mode)) list_content(&s, found < 0 ? NULL : &before);
-    else if (is_listed_in(skipped_directories, path, name)) return;
+    else if (is_skipped(name)) return;
   } else if (found < 0 ? !is_own() : !is_same(&s, &before) || (S_ISREG(s.st_mode) && !same_capability(upper, lower[found], name))) {
     list(found < 0 ? 'A' : 'C');
     is_listed = true;

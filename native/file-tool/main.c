@@ -10,6 +10,7 @@
  *   written MAX SKIP UPPER LOWER...
  *                                  Prints the size, the ctime in ms, the path and a zero byte for each regular file whose
  *                                  content is new. SKIP has the names or paths of directories to omit, separated by colons.
+ *                                  An entry "!PATTERN" exempts the paths that match the pattern.
  *                                  A further zero byte follows unless the search has stopped after MAX entries.
  *   hidden MAX SKIP ROOT PATH LOWER...
  *                                  Prints a version, the path and a zero byte for each file of the layers below PATH that ROOT

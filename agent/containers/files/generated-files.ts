@@ -6,7 +6,21 @@ import {
 
 export type WrittenFile = Readonly<{ path: string; sizeBytes: number; changedAtMs: number }>;
 
-/** The directories that a search does not enter. A name without a slash matches at any depth, so it must be unambiguous. */
+/** Patterns for the names of directories in which applications store their users' files. */
+const UPLOAD_NAMES = [
+  '*upload',
+  '*uploads',
+  'uploaded*',
+  'media',
+  'mediafiles',
+  'attachments',
+  'storage/app',
+];
+
+/**
+ * The directories that a search does not enter. A name without a slash matches at any depth, so it must be unambiguous.
+ * An entry that starts with `!` is a pattern of paths that the search enters nevertheless.
+ */
 export const SKIPPED_DIRECTORIES: readonly string[] = [
   ...SCRATCH_DIRECTORIES,
   ...GENERATED_DIRECTORIES,
@@ -21,6 +35,12 @@ export const SKIPPED_DIRECTORIES: readonly string[] = [
   // nginx, when it is built from source
   ...['client_body_temp', 'proxy_temp', 'fastcgi_temp', 'uwsgi_temp', 'scgi_temp'],
   ...['/lib/apk', '/var/lib/logrotate'],
+  // Users choose the names below an upload directory.
+  ...UPLOAD_NAMES.flatMap((parent) =>
+    SCRATCH_DIRECTORIES.filter((name) => /^[a-z]/.test(name)).map(
+      (name) => `!*/${parent}/*${name}`,
+    ),
+  ),
 ];
 
 const anyOf = (...patterns: readonly RegExp[]) =>
@@ -35,8 +55,10 @@ const ALWAYS_GENERATED = anyOf(
 );
 /** Matches SQLite's files, and the numbered segments of LevelDB, RocksDB and Kafka. */
 const DATABASE_FILE = /\.(sqlite3?|db3?)(-wal|-journal)?$|\/\d{6}\.log$|\/\d{20}\.log$/i;
-const UPLOAD_DIRECTORY =
-  /\/([\w-]*uploads?|uploaded[\w-]*|media(files)?|attachments|storage\/app)\//i;
+const UPLOAD_DIRECTORY = new RegExp(
+  `/(${UPLOAD_NAMES.join('|').replaceAll('*', '[\\w-]*')})/`,
+  'i',
+);
 const SCRATCH_FILE = anyOf(
   /\.log(\.[\d.-]+)?(\.gz)?$/,
   /\.(lock|tmp|cache)$/,

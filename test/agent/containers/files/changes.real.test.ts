@@ -124,6 +124,12 @@ test.serial('written() names the directories with new content outside the mounts
     '/data/old 1',
     '/app/run 1',
   ]);
+  const uploaded = await after(`for at in Uploads/tmp media/7/Logs media/node_modules; do
+    mkdir -p /srv/$at; echo x > /srv/$at/a.jpg; done`);
+  t.deepEqual(uploaded.filter((line) => String(line).startsWith('/srv')).sort(), [
+    '/srv/Uploads/tmp 1',
+    '/srv/media/7/Logs 1',
+  ]);
   t.deepEqual(await after(fill('/a')), [false]);
   await api.host.runtime.remove(id, { force: true });
 });
