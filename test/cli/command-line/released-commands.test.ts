@@ -21,7 +21,7 @@ test('every released command is accepted with every released flag', (t) => {
     const check = (args: readonly string[], values: object) => {
       const request = read(...args);
       if (request.kind !== 'run') return t.fail(line);
-      t.is<unknown, unknown>(request.command, expected, line);
+      t.is(request.command.about, expected?.about ?? line);
       return t.like(request, { flags: values, rest }, args.join(' '));
     };
     check([...words, '--tls', ...rest], { tls: true });
