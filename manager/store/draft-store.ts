@@ -37,6 +37,10 @@ export class DraftStore implements WatchableStore {
     return this.#base.index + this.#writes;
   }
 
+  get format(): number {
+    return this.#base.format;
+  }
+
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined {
     return (this.#touched.has(`${table}/${id}`) ? this.#written : this.#base).get(table, id);
   }

@@ -1,6 +1,8 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { StoreObject } from '../../shared/gen/shoal/v1/objects.ts';
 import { StoreSnapshotChunk } from '../../shared/gen/shoal/v1/store.ts';
+import { FIRST_FORMAT, readableFormat } from '../../shared/migrations/format.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import { TableSet } from './table-set.ts';
 import { type AnyObject, TABLE_NAMES, toStoreObject } from './tables.ts';
 import { shareWithService } from './transaction.ts';
@@ -13,17 +15,24 @@ const CHUNK_TARGET_BYTES = 128 * 1024;
  * Returns a snapshot of the tables as lazily encoded chunks. Later commits are not included, because objects are
  * immutable and the lists are copied up front. Objects are sorted by table and id, so equal state produces equal bytes.
  */
-export function snapshotChunks(tables: TableSet, index: number): Iterable<Uint8Array> {
+export function snapshotChunks(
+  tables: Pick<TableSet, 'sorted'>,
+  index: number,
+  format: number,
+): Iterable<Uint8Array> {
   const copies = TABLE_NAMES.map((table) => ({ table, objects: tables.sorted(table) }));
-  return encodeChunks(copies, index);
+  return encodeChunks(copies, index, format === FIRST_FORMAT ? undefined : format);
 }
 
 type TableCopy = { table: TableName; objects: Iterable<AnyObject> };
 
-function* encodeChunks(copies: readonly TableCopy[], index: number): Generator<Uint8Array> {
-  const header = StoreSnapshotChunk.encode({ index, objects: [] }).finish();
-  let parts = [header];
-  let size = header.length;
+function* encodeChunks(copies: readonly TableCopy[], index: number, format: number | undefined): Generator<Uint8Array> {
+  const header = StoreSnapshotChunk.encode({ index, format, objects: [] }).finish();
+  // Version 0.7.0 ignores the format, but refuses a snapshot that has an object without a kind.
+  const marker = format === undefined ? [] : [{ kind: undefined }];
+  const start = StoreSnapshotChunk.encode({ index, format, objects: marker }).finish();
+  let parts = [start];
+  let size = start.length;
   for (const { table, objects } of copies) {
     // Concatenated protobuf messages decode as one, so each object is encoded only once.
     for (const part of encodeGroups(table, objects)) {
@@ -66,22 +75,26 @@ function encodeGroup(group: readonly StoreObject[]): Uint8Array[] {
 const GROUP_OBJECTS = 16;
 
 /**
- * Decodes the output of `snapshotChunks`, and yields between chunks. Objects that have the same version in `before` are
- * reused, so watchers see no change for them.
+ * Decodes the output of `snapshotChunks`, and yields between chunks. Objects that are unchanged in `before` are reused, so
+ * watchers see no change for them. `sameFormat` is the format in which equal versions imply equal objects, if any.
  *
  * `index` can be higher than the index in the chunks, because the store does not see membership changes or a new
- * leader's no-op entry. Throws ShoalError `internal` if the chunks are inconsistent.
+ * leader's no-op entry. Throws ShoalError `internal` if the chunks are inconsistent, and NewerFormatError.
  */
 export function* tablesFromChunks(
   index: number,
   chunks: Iterable<Uint8Array>,
   before: TableSet,
-): Generator<void, TableSet> {
+  sameFormat: number | undefined,
+): Generator<void, Readonly<{ tables: TableSet; format: number }>> {
   const tables = new TableSet();
   let writtenAt: number | undefined;
+  let format = FIRST_FORMAT;
   for (const bytes of chunks) {
     if (writtenAt !== undefined) yield;
     const chunk = StoreSnapshotChunk.decode(bytes);
+    format = readableFormat("the snapshot of the cluster's state", chunk.format);
+    if (writtenAt === undefined && format > FIRST_FORMAT) chunk.objects.shift(); // the marker
     writtenAt ??= chunk.index;
     if (chunk.index !== writtenAt || chunk.index > index) {
       throw new ShoalError(
@@ -95,7 +108,8 @@ export function* tablesFromChunks(
       }
       const { $case: table, value } = kind;
       const known = before.get(table, value.id);
-      if (known !== undefined && known.meta?.version === value.meta?.version) {
+      const isSameVersion = known !== undefined && known.meta?.version === value.meta?.version;
+      if (isSameVersion && (format === sameFormat || sameValue(known, value))) {
         tables.put(table, known);
         continue;
       }
@@ -105,11 +119,11 @@ export function* tablesFromChunks(
       tables.put(table, object);
     }
   }
-  return tables;
+  return { tables, format };
 }
 
-/** Number of objects that `difference` compares between two yields, which takes a few milliseconds. */
-const STEP_OBJECTS = 8_192;
+/** Number of objects that a restore compares or converts between two yields, which takes a few milliseconds. */
+export const STEP_OBJECTS = 8_192;
 
 /** Returns the changes that turn `from` into `to`. Removals come first, so that names are released before reuse. */
 export function* difference(from: TableSet, to: TableSet): Generator<void, Change[]> {

@@ -1,12 +1,17 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { Cluster, Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
-import { StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
+import { type StoreAction, StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
+import { FIRST_FORMAT, readableFormat } from '../../shared/migrations/format.ts';
+import { MIGRATIONS } from '../../shared/migrations/list.ts';
+import type { Migration } from '../../shared/migrations/types.ts';
 import type { StateMachine } from '../raft/client/consensus.ts';
 import { History, type Reader } from './history.ts';
+import { PendingMigrations } from './pending-migrations.ts';
 import { difference, snapshotChunks, tablesFromChunks } from './snapshot.ts';
 import { TableSet } from './table-set.ts';
-import { evaluate, type Rejection } from './transaction.ts';
+import { type Evaluation, evaluate, outOfSequence, type Rejection } from './transaction.ts';
 import type {
+  Change,
   ChangeBatch,
   IndexNames,
   TableName,
@@ -24,6 +29,13 @@ const DEFAULT_UNREAD_CHANGES = 131_072;
 
 export type Outcome = Readonly<{ kind: 'applied'; index: number }> | Rejection;
 
+export type StoreOptions = Readonly<{
+  /** The limits of the history. If only `historyChanges` is given, it also limits open watchers. */
+  historyChanges?: number;
+  unreadChanges?: number;
+  migrations?: readonly Migration[];
+}>;
+
 /**
  * This manager's copy of the replicated tables. It is the Raft state machine and the source of all reads. `apply` and
  * `restore` must be called one at a time, in log order. Applying an entry at or below `index` is a fatal error.
@@ -31,14 +43,19 @@ export type Outcome = Readonly<{ kind: 'applied'; index: number }> | Rejection;
 export class Store implements WatchableStore, StateMachine {
   #tables = new TableSet();
   #index = 0;
+  readonly #migrations: readonly Migration[];
+  /** Set while the committed format is older than that of the last migration. */
+  #pending: PendingMigrations | undefined;
+  readonly #migrationListeners = new Set<() => void>();
   readonly #history: History;
   readonly #listeners = new Set<(batch: ChangeBatch) => void>();
   readonly #outcomeListeners = new Set<(id: string, outcome: Outcome) => void>();
   readonly #sleepers = new Set<() => void>();
 
-  /** The options set the limits of the history. If only `historyChanges` is given, it also limits open watchers. */
-  constructor(options: { historyChanges?: number; unreadChanges?: number } = {}) {
-    const { historyChanges, unreadChanges = historyChanges } = options;
+  /** An empty store has the latest format. Every Raft log starts with a snapshot, which sets the format. */
+  constructor(options: StoreOptions = {}) {
+    const { historyChanges, unreadChanges = historyChanges, migrations = MIGRATIONS } = options;
+    this.#migrations = migrations;
     this.#history = new History({
       changes: historyChanges ?? DEFAULT_HISTORY_CHANGES,
       unreadChanges: unreadChanges ?? DEFAULT_UNREAD_CHANGES,
@@ -49,6 +66,10 @@ export class Store implements WatchableStore, StateMachine {
 
   get index(): number {
     return this.#index;
+  }
+
+  get format(): number {
+    return this.#pending?.format ?? this.#migrations.at(-1)?.format ?? FIRST_FORMAT;
   }
 
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined {
@@ -159,6 +180,19 @@ export class Store implements WatchableStore, StateMachine {
     return () => this.#outcomeListeners.delete(listener);
   }
 
+  // ---- Migrations ----
+
+  /** Registers a listener that runs just before a migration is applied, and can take a snapshot of the earlier state. */
+  beforeMigration(listener: () => void): () => void {
+    this.#migrationListeners.add(listener);
+    return () => this.#migrationListeners.delete(listener);
+  }
+
+  /** Returns the actions with their objects in the committed format, or undefined if no migration is pending. */
+  reverted(actions: readonly StoreAction[]): StoreAction[] | undefined {
+    return this.#pending?.revert(actions);
+  }
+
   // ---- Raft state machine: apply entries, and take and restore snapshots ----
 
   apply(index: number, data: Uint8Array): void {
@@ -168,10 +202,9 @@ export class Store implements WatchableStore, StateMachine {
       );
     }
     const transaction = StoreTransaction.decode(data);
-    const result = evaluate(this.#tables, transaction, index);
+    const result = this.#commit(transaction, index);
     this.#index = index;
     if (result.kind === 'accepted' && result.changes.length > 0) {
-      this.#tables.commit(result.changes);
       const batch = { index, changes: result.changes, atMs: transaction.atMs };
       this.#history.push(batch);
       this.#notify(batch);
@@ -181,7 +214,7 @@ export class Store implements WatchableStore, StateMachine {
   }
 
   snapshot(): Iterable<Uint8Array> {
-    return snapshotChunks(this.#tables, this.#index);
+    return snapshotChunks(this.#pending ?? this.#tables, this.#index, this.format);
   }
 
   restore(index: number, chunks: Iterable<Uint8Array>): void {
@@ -196,7 +229,12 @@ export class Store implements WatchableStore, StateMachine {
       );
     }
     const indexBefore = this.#index;
-    const tables = yield* tablesFromChunks(index, chunks, this.#tables);
+    const sameFormat = this.#pending === undefined ? this.format : undefined;
+    const { tables, format } = yield* tablesFromChunks(index, chunks, this.#tables, sameFormat);
+    const remaining = this.#migrations.filter((migration) => migration.format > format);
+    const pending =
+      remaining.length === 0 ? undefined : new PendingMigrations(tables, format, remaining);
+    if (pending !== undefined) yield* pending.convertAll(this.#tables);
     // At start-up, nothing observes the store yet, and the difference would list every object.
     const isObserved = this.#listeners.size > 0 || this.#history.hasReaders;
     const changes = isObserved ? yield* difference(this.#tables, tables) : [];
@@ -204,10 +242,35 @@ export class Store implements WatchableStore, StateMachine {
       throw new RangeError(`cannot restore index ${index}: an entry was applied in the meantime`);
     }
     this.#tables = tables;
+    this.#pending = pending;
     this.#index = index;
     const batch = { index, changes };
     this.#history.pushDifference(batch);
     if (changes.length > 0) this.#notify(batch);
+  }
+
+  /** Writes the transaction to the tables unless it is rejected, and returns the changes that readers see. */
+  #commit(transaction: StoreTransaction, index: number): Evaluation {
+    const { migrateTo, revertedTo } = transaction;
+    if (migrateTo !== undefined) return { kind: 'accepted', changes: this.#migrate(migrateTo) };
+    if (revertedTo !== undefined && revertedTo !== this.format) return outOfSequence;
+    const pending = this.#pending;
+    const result = evaluate(pending ?? this.#tables, transaction, index);
+    if (result.kind === 'rejected') return result;
+    if (pending !== undefined) return { ...result, changes: pending.commit(result.changes) };
+    this.#tables.commit(result.changes);
+    return result;
+  }
+
+  /** Does nothing if the store already has the format, because two leaders can both propose a migration. */
+  #migrate(format: number): Change[] {
+    readableFormat("the cluster's Raft log", format);
+    const pending = this.#pending;
+    if (pending === undefined || format <= pending.format) return [];
+    for (const listener of this.#migrationListeners) listener();
+    const changes = pending.migrate(format);
+    if (pending.isFinished) this.#pending = undefined;
+    return changes;
   }
 
   #notify(batch: ChangeBatch): void {

@@ -91,6 +91,12 @@ export class TableSet {
     this.#replace(table, object.id, object, undefined);
   }
 
+  /** Adds, replaces or removes the object with this id. */
+  set(table: TableName, id: string, object: AnyObject | undefined): void {
+    const previous = this.get(table, id);
+    if (previous !== object) this.#replace(table, id, previous, object);
+  }
+
   #replace(
     table: TableName,
     id: string,

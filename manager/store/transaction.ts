@@ -292,7 +292,7 @@ export function nameConflict(table: TableName, name: string): string {
  * Returns a copy of a decoded object that reuses the stored object's unchanged fields. Repeated updates of a task
  * then share one spec, and equal values are usually `===`.
  */
-function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
+export function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
   const shared: T = { ...decoded };
   for (const key in decoded) {
     const [before, after] = [stored[key], decoded[key]];
@@ -319,7 +319,7 @@ export function shareWithService(task: Task, service: Service | undefined): Task
   };
 }
 
-const outOfSequence = reject('out-of-sequence', 'update out of sequence');
+export const outOfSequence = reject('out-of-sequence', 'update out of sequence');
 
 function reject(code: Rejection['code'], message: string): Rejection {
   return { kind: 'rejected', code, message };

@@ -150,6 +150,8 @@ export type TaskGroup = Readonly<{
 export interface ReadView {
   /** Raft index of the last entry applied. */
   readonly index: number;
+  /** The committed data format. Reads return the current shapes even while it is older than `CURRENT_FORMAT`. */
+  readonly format: number;
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined;
   all<K extends TableName>(table: K): Iterable<Tables[K]>;
   /**

@@ -4,6 +4,7 @@ import { type StoreAction, StoreTransaction } from '../../shared/gen/shoal/v1/st
 import { newId } from '../../shared/ids.ts';
 import type { Random } from '../../shared/random.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
+import { migrationTransaction } from './migration.ts';
 import { checkStarts } from './start-gate.ts';
 import { checkStops } from './stop-gate.ts';
 import type { Outcome } from './store.ts';
@@ -17,9 +18,10 @@ const MAX_OBJECT_BYTES = 1024 * 1024 - 1024;
 const MAX_BATCH_ACTIONS = 1000;
 
 /** Reports transaction outcomes to the writer. The store implements it. */
-export interface OutcomeSource extends Pick<ReadView, 'get' | 'tasksOfService'> {
+export interface OutcomeSource extends Pick<ReadView, 'get' | 'tasksOfService' | 'format'> {
   readonly index: number;
   onOutcome(listener: (id: string, outcome: Outcome) => void): () => void;
+  reverted(actions: readonly StoreAction[]): StoreAction[] | undefined;
 }
 
 export type StoreWriterDeps = Readonly<{
@@ -54,9 +56,30 @@ export class StoreWriter implements Writer {
     if (actions.length === 0) return this.#store.index;
     checkStops(this.#store, actions);
     checkStarts(this.#store, actions);
+    const reverted = this.#store.reverted(actions);
+    if (reverted === undefined) return this.#propose({ actions: [...actions] }, signal);
+    const { format } = this.#store;
+    try {
+      return await this.#propose({ actions: reverted, revertedTo: format }, signal);
+    } catch (error) {
+      // A migration that was committed in the meantime has rejected the reverted objects.
+      if (!isShoalError(error, 'out-of-sequence') || this.#store.format === format) throw error;
+      return this.write(actions, signal);
+    }
+  }
+
+  /** Commits the migration of the store to `format`. All managers must support that format. */
+  migrate(format: number, signal?: AbortSignal): Promise<number> {
+    return this.#propose(migrationTransaction(format), signal);
+  }
+
+  async #propose(
+    content: Omit<StoreTransaction, 'id' | 'atMs'>,
+    signal: AbortSignal | undefined,
+  ): Promise<number> {
     this.#count += 1;
     const id = this.#prefix + this.#count.toString(36);
-    const data = encodeTransaction(id, this.#clock.now(), actions);
+    const data = encodeTransaction({ id, atMs: this.#clock.now(), ...content });
     this.#pending.set(id, undefined);
     try {
       await this.#consensus.propose(data, signal);
@@ -121,12 +144,13 @@ export async function writeInBatches(
   for (const batch of splitActions(actions)) await writer.write(batch, signal);
 }
 
-function encodeTransaction(id: string, atMs: number, actions: readonly StoreAction[]): Uint8Array {
+function encodeTransaction(transaction: StoreTransaction): Uint8Array {
+  const { actions } = transaction;
   // An unknown action stops every replica, so it must never reach the log.
   if (actions.some(({ action }) => action === undefined)) {
     throw new ShoalError('internal', 'cannot write an empty action to the store');
   }
-  const data = StoreTransaction.encode({ id, atMs, actions: [...actions] }).finish();
+  const data = StoreTransaction.encode(transaction).finish();
   if (data.length <= MAX_OBJECT_BYTES) return data;
   for (const action of actions) {
     const size = sizeOfAction(action);

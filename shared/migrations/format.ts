@@ -7,6 +7,11 @@ export const FIRST_FORMAT = 1;
 /** The format of the store, of cluster backups and of a host's files. It is the format of the last entry of `MIGRATIONS`. */
 export const CURRENT_FORMAT = 2;
 
+/** Returns the name of the feature that a manager announces if it supports the format. */
+export function formatFeature<Format extends number>(format: Format): `format-${Format}` {
+  return `format-${format}`;
+}
+
 /** The refusal of data that a newer version has written. A retry cannot succeed. */
 export class NewerFormatError extends ShoalError {
   constructor(subject: string, format: number) {

@@ -41,6 +41,8 @@ export interface StoredObjects {
   get<K extends Table>(table: K, id: string): ObjectOf<K> | undefined;
   /** Returns the objects of a table in id order. */
   all<K extends Table>(table: K): Iterable<ObjectOf<K>>;
+  /** Returns the tasks of a service. The order differs between replicas, so the result must not depend on it. */
+  tasksOfService(serviceId: string): Iterable<ObjectOf<'task'>>;
 }
 
 /** The part for the files of one host. */

@@ -440,7 +440,7 @@ export interface BackupRequest {
 }
 
 export interface BackupHeader {
-  /** Version of the backup format. Currently 1. */
+  /** The data format of the objects in the chunks. See shared/migrations. */
   format: number;
   clusterId: string;
   index: number;

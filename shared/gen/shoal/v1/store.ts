@@ -90,12 +90,29 @@ export interface StoreTransaction {
   id: string;
   atMs: number;
   actions: StoreAction[];
+  /**
+   * Set if the objects were reverted to this data format, because a migration was pending. The transaction is rejected
+   * if the store has been migrated since.
+   */
+  revertedTo?:
+    | number
+    | undefined;
+  /**
+   * If set, the entry migrates the store to this data format. Its only action is a `require`, which stops a manager that
+   * ignores this field.
+   */
+  migrateTo?: number | undefined;
 }
 
 /** A snapshot is a sequence of these chunks, with the objects sorted by table and id. */
 export interface StoreSnapshotChunk {
   index: number;
   objects: StoreObject[];
+  /**
+   * The data format of the objects. Absent for format 1. If it is set, the snapshot starts with an object without a kind,
+   * which stops a manager that ignores this field.
+   */
+  format?: number | undefined;
 }
 
 function createBaseStoreAction(): StoreAction {
@@ -699,7 +716,7 @@ export const ScaleDecision: MessageFns<ScaleDecision> = {
 };
 
 function createBaseStoreTransaction(): StoreTransaction {
-  return { id: "", atMs: 0, actions: [] };
+  return { id: "", atMs: 0, actions: [], revertedTo: undefined, migrateTo: undefined };
 }
 
 export const StoreTransaction: MessageFns<StoreTransaction> = {
@@ -712,6 +729,12 @@ export const StoreTransaction: MessageFns<StoreTransaction> = {
     }
     for (const v of message.actions) {
       StoreAction.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.revertedTo !== undefined) {
+      writer.uint32(32).uint32(message.revertedTo);
+    }
+    if (message.migrateTo !== undefined) {
+      writer.uint32(40).uint32(message.migrateTo);
     }
     return writer;
   },
@@ -753,6 +776,22 @@ export const StoreTransaction: MessageFns<StoreTransaction> = {
             message.actions.push(StoreAction.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.revertedTo = reader.uint32();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.migrateTo = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -773,12 +812,14 @@ export const StoreTransaction: MessageFns<StoreTransaction> = {
     message.id = object.id ?? "";
     message.atMs = object.atMs ?? 0;
     message.actions = object.actions?.map((e) => StoreAction.fromPartial(e)) || [];
+    message.revertedTo = object.revertedTo ?? undefined;
+    message.migrateTo = object.migrateTo ?? undefined;
     return message;
   },
 };
 
 function createBaseStoreSnapshotChunk(): StoreSnapshotChunk {
-  return { index: 0, objects: [] };
+  return { index: 0, objects: [], format: undefined };
 }
 
 export const StoreSnapshotChunk: MessageFns<StoreSnapshotChunk> = {
@@ -788,6 +829,9 @@ export const StoreSnapshotChunk: MessageFns<StoreSnapshotChunk> = {
     }
     for (const v of message.objects) {
       StoreObject.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.format !== undefined) {
+      writer.uint32(24).uint32(message.format);
     }
     return writer;
   },
@@ -821,6 +865,14 @@ export const StoreSnapshotChunk: MessageFns<StoreSnapshotChunk> = {
             message.objects.push(StoreObject.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.format = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -840,6 +892,7 @@ export const StoreSnapshotChunk: MessageFns<StoreSnapshotChunk> = {
     const message = createBaseStoreSnapshotChunk();
     message.index = object.index ?? 0;
     message.objects = object.objects?.map((e) => StoreObject.fromPartial(e)) || [];
+    message.format = object.format ?? undefined;
     return message;
   },
 };
