@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import { aborted } from '../shared/async/abort.ts';
 import { messageOf } from '../shared/errors.ts';
 import { consoleLog } from '../shared/io/console-log.ts';
+import { NewerFormatError } from '../shared/migrations/format.ts';
 import { trimWhenIdle } from '../shared/process/io/idle-trim.ts';
 import type { ManagerStart } from '../shared/process/manager-start.ts';
 import { openLeader } from './server/leader/open.ts';
@@ -52,7 +53,8 @@ async function main(): Promise<void> {
 }
 
 function die(error: Error): never {
-  process.stderr.write(`shoal-manager: ${error.stack ?? error.message}\n`);
+  const reason = error instanceof NewerFormatError ? error.message : (error.stack ?? error.message);
+  process.stderr.write(`shoal-manager: ${reason}\n`);
   process.exit(1);
 }
 

@@ -1,6 +1,7 @@
 import type { Node } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isOpen } from '../../shared/maintenance/plan.ts';
+import { CURRENT_FORMAT, formatFeature } from '../../shared/migrations/format.ts';
 import { involvesReplication, isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { blockingNode, supports, unsupportedMessage } from '../../shared/version-gates/support.ts';
 import { type Feature, type Subjects, VERSION_GATES } from '../../shared/version-gates/table.ts';
@@ -8,6 +9,9 @@ import { changedFeatures, usedFeatures } from '../../shared/version-gates/usage.
 import { requireAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './errors.ts';
+
+/** The gate of the current data format. It stays in the table until a newer format replaces it. */
+export const FORMAT_FEATURE: Feature = formatFeature(CURRENT_FORMAT);
 
 /** Throws ShoalError `failed-precondition` if a node has to be upgraded before the cluster can use the feature. */
 export function checkFeature(view: Pick<ReadView, 'all'>, feature: Feature): void {

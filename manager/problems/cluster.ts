@@ -3,12 +3,15 @@
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
+import { CURRENT_FORMAT } from '../../shared/migrations/format.ts';
 import { isAlertSink, isHeartbeat } from '../../shared/model/cluster/alert-sink.ts';
 import { problemOf } from '../../shared/model/http/dns-settings.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
+import { blockingNode } from '../../shared/version-gates/support.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { failingNames } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
+import { FORMAT_FEATURE } from '../model/version-gates.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import { PUBLIC_ROUTE } from '../store/route-keys.ts';
 import type { ReadView } from '../store/types.ts';
@@ -52,6 +55,7 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
       spec?.labels[ORIGINAL_HEARTBEAT_LABEL] !== undefined &&
         'an upgrade over SSH has not restored the heartbeat period, so failed nodes are detected late',
     ),
+    'migration-waiting': migrationWaiting(view),
     'recovery-unfinished': causeIf(
       recovery?.isFinished === false && `the recovery from ${recovery.backup} has not finished`,
     ),
@@ -60,6 +64,14 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
     ...backupFindings(facts, cluster),
   };
   return { name: spec?.name ?? '', findings };
+}
+
+function migrationWaiting(view: ReadView): Finding {
+  if (view.format === CURRENT_FORMAT) return {};
+  const node = blockingNode(view.sorted('node'), FORMAT_FEATURE);
+  if (node === undefined) return {};
+  const name = node.description?.hostname || node.id;
+  return { cause: `the migration to data format ${CURRENT_FORMAT} waits for manager ${name}` };
 }
 
 function dnsFailing(view: ReadView, { spec, dns }: Cluster): Finding {

@@ -137,7 +137,8 @@ export class PendingMigrations implements TransactionBase {
     if (stored === undefined || object === undefined || object === stored) originals.delete(id);
     else {
       originals.set(id, stored);
-      if (known !== undefined) object = sameValue(known, object) ? known : shareContent(known, object);
+      if (known !== undefined)
+        object = sameValue(known, object) ? known : shareContent(known, object);
     }
     this.#tables.set(table, id, object);
     return object;

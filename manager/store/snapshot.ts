@@ -26,7 +26,11 @@ export function snapshotChunks(
 
 type TableCopy = { table: TableName; objects: Iterable<AnyObject> };
 
-function* encodeChunks(copies: readonly TableCopy[], index: number, format: number | undefined): Generator<Uint8Array> {
+function* encodeChunks(
+  copies: readonly TableCopy[],
+  index: number,
+  format: number | undefined,
+): Generator<Uint8Array> {
   const header = StoreSnapshotChunk.encode({ index, format, objects: [] }).finish();
   // Version 0.7.0 ignores the format, but refuses a snapshot that has an object without a kind.
   const marker = format === undefined ? [] : [{ kind: undefined }];

@@ -1,10 +1,8 @@
+// The wire format of a backup between the manager, the daemon and the CLI. It is a stream of BackupMessage values
+// (control.proto), each prefixed with a four-byte length. The first message is the header.
+
 import { ShoalError } from '../errors.ts';
 
-/**
- * The wire format of a backup between the manager, the daemon and the CLI. It is a stream of BackupMessage values
- * (control.proto), each prefixed with a four-byte length. The first message is the header.
- */
-export const BACKUP_FORMAT = 1;
 export const BACKUP_CONTENT_TYPE = 'application/vnd.shoal.backup';
 /**
  * Maximum message size. Snapshot chunks are below 1 MiB unless they hold a single large object, so this leaves ample

@@ -602,6 +602,14 @@ const TABLE = {
     delayMs: 30 * MINUTE,
     remedy: 'run "shoal cluster upgrade" again',
   },
+  'migration-waiting': {
+    subject: 'cluster',
+    severity: 'warning',
+    condition:
+      "The leader cannot migrate the cluster's state to the data format of its version, because a manager has not been upgraded or has been down since the upgrade. The cluster works in the meantime.",
+    delayMs: HOUR,
+    remedy: 'upgrade and start that manager. If it is gone for good, demote and remove it',
+  },
   'recovery-unfinished': {
     subject: 'cluster',
     severity: 'warning',

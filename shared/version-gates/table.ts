@@ -878,6 +878,14 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'format-2': {
+    title: 'data format 2',
+    usage:
+      "Automatic. The leader migrates the cluster's state once all managers support the format.",
+    since: '0.8.0',
+    detect: {},
+    requiredInLog: true,
+  },
 } satisfies Record<string, VersionGate>;
 
 export type Feature = keyof typeof TABLE;

@@ -1,6 +1,6 @@
-import { BACKUP_FORMAT } from '../../../shared/backups/wire.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import { type BackupHeader, BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
+import { readableFormat } from '../../../shared/migrations/format.ts';
 
 /** Size limit for a backup, which is held in memory while the manager starts. A cluster's state is tens of MiB. */
 const MAX_BACKUP_BYTES = 1 << 30;
@@ -8,8 +8,8 @@ const MAX_BACKUP_BYTES = 1 << 30;
 export type Backup = Readonly<{ header: BackupHeader; chunks: readonly Uint8Array[] }>;
 
 /**
- * Reads the messages of a backup. Throws `invalid-argument` if the input is not a backup, and `unimplemented` if it has
- * an unsupported format version.
+ * Reads the messages of a backup. Throws `invalid-argument` if the input is not a backup, and NewerFormatError if a newer
+ * version has written it.
  */
 export async function readBackup(messages: AsyncIterable<Uint8Array>): Promise<Backup> {
   let header: BackupHeader | undefined;
@@ -41,12 +41,7 @@ function decode(encoded: Uint8Array): BackupMessage {
 
 function checkedHeader(header: BackupHeader): BackupHeader {
   const { format, clusterId, index, rootCertificatePem, rootKeyPem } = header;
-  if (format !== BACKUP_FORMAT) {
-    throw new ShoalError(
-      'unimplemented',
-      `unsupported backup format ${format} (this version of Shoal supports format ${BACKUP_FORMAT}): restore the backup with the version that created it`,
-    );
-  }
+  readableFormat('the backup', format);
   if (clusterId === '' || index < 1 || rootCertificatePem === '') {
     throw invalid('the header is incomplete');
   }

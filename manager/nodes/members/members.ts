@@ -9,13 +9,14 @@ import type {
 } from '../../../shared/gen/shoal/v1/peer.ts';
 import { newId } from '../../../shared/ids.ts';
 import type { Log } from '../../../shared/log.ts';
+import { CURRENT_FORMAT } from '../../../shared/migrations/format.ts';
 import type { Random } from '../../../shared/random.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
-import { shoalVersionOf } from '../../../shared/version-gates/support.ts';
+import { shoalVersionOf, supports } from '../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
-import { unsupportedFeatureInUse } from '../../model/version-gates.ts';
+import { FORMAT_FEATURE, unsupportedFeatureInUse } from '../../model/version-gates.ts';
 import type { Consensus, ConsensusStatus } from '../../raft/client/consensus.ts';
-import { updateAction } from '../../store/tables.ts';
+import { expectAction, updateAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
 import { type MemberStep, memberSteps } from './reconcile.ts';
 
@@ -49,7 +50,7 @@ export class Members {
    * updates the addresses of an existing member instead.
    */
   async join(request: JoinRaftRequest, signal?: AbortSignal): Promise<JoinRaftResponse> {
-    const { store, consensus, random, log } = this.#deps;
+    const { store, writer, consensus, random, log } = this.#deps;
     const { nodeId, address, raftAddress } = request;
     const status = this.#requireLeader();
     const node = store.get('node', nodeId);
@@ -57,6 +58,12 @@ export class Members {
       const why = `node ${nodeId} is not a manager: promote it first`;
       throw new ShoalError('failed-precondition', why);
     }
+    // A migration can be in the log without being applied yet. An empty write waits for it, and the leader proposes no
+    // further one, because this node is now known to be a manager.
+    if (store.format < CURRENT_FORMAT && !supports(request.features, FORMAT_FEATURE))
+      await retryConflicts(() =>
+        writer.write([expectAction('node', store.get('node', nodeId) ?? node)], signal),
+      );
     // Reject a manager that lacks a feature that the cluster uses. It would drop the feature's data, and as leader it
     // would not enforce the feature.
     const feature = unsupportedFeatureInUse(store, request.features);

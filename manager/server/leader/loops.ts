@@ -19,6 +19,7 @@ import { runGit } from '../../operations/git/runner.ts';
 import { type HostPoolDeps, runHostPool } from '../../operations/host-pool/runner.ts';
 import { type LocalVolumeDeps, runLocalVolumes } from '../../operations/local-volumes/runner.ts';
 import { runMaintenance } from '../../operations/maintenance/runner.ts';
+import { type MigrationDeps, runMigration } from '../../operations/migration/runner.ts';
 import { type RunnerDeps, runReleases } from '../../operations/releases/runner.ts';
 import { runProblems } from '../../problems/runner.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
@@ -54,6 +55,7 @@ export type LeaderPorts = SharedComponents &
   EventsDeps &
   HostPoolDeps &
   LocalVolumeDeps &
+  MigrationDeps &
   Readonly<{
     consensus: Pick<Consensus, 'status' | 'onStatus'>;
     controller: CsiController;
@@ -98,6 +100,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     'abandoned-joins': (signal) => runAbandonedJoins(ports, signal),
     problems: (signal) => runProblems(ports, signal),
     git: (signal) => runGit(ports, signal),
+    migration: (signal) => runMigration(ports, signal),
   };
   return Object.entries(loops).map(([name, run]) => ({ name, run }));
 }

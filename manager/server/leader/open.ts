@@ -24,7 +24,14 @@ import {
 } from '../../operations/local-volumes/replace/io/volume-replacer.ts';
 import { relayedController } from '../../scheduling/volumes/io/relayed-controller.ts';
 import { SERVICES } from '../rpc/open.ts';
-import { CONSENSUS, IDENTITY, type ManagerContext, STORE, WRITER } from '../startup/open.ts';
+import {
+  CONSENSUS,
+  IDENTITY,
+  KEPT_SNAPSHOT,
+  type ManagerContext,
+  STORE,
+  WRITER,
+} from '../startup/open.ts';
 import { superviseLeadership } from './leadership.ts';
 import { leaderLoops } from './loops.ts';
 
@@ -64,6 +71,10 @@ export function openLeader({ start, log }: ManagerContext) {
     backUpImages: imageBackups({ store, nodes: nodeImages(identity, clock), log }),
     backupHost: { nodeId: start.nodeId, fileSystemTypeOf },
     pruneImages: (run, signal) => pruneImages(run, undefined, signal),
+    migration: {
+      keepSnapshot: () => resolve(KEPT_SNAPSHOT).save(),
+      commit: (format, signal) => writer.migrate(format, signal),
+    },
     seal: sealBackup,
     uncompress: uncompressedArchive,
     verify: verifyBackup,

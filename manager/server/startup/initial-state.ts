@@ -2,6 +2,7 @@ import type { Clock } from '../../../shared/clock.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { StoreTransaction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
+import { CURRENT_FORMAT } from '../../../shared/migrations/format.ts';
 import type { ManagerStart } from '../../../shared/process/manager-start.ts';
 import type { Random } from '../../../shared/random.ts';
 import { drillActions } from '../../api/control/backups/drill.ts';
@@ -12,6 +13,7 @@ import { holdServicesWithData } from '../../api/recovery/hold-restored.ts';
 import { abandonActions } from '../../operations/maintenance/actions.ts';
 import type { ConsensusStart } from '../../raft/io/start.ts';
 import { distrustActions } from '../../scheduling/volumes/recovery.ts';
+import { migrationEntry } from '../../store/migration.ts';
 import type { Store } from '../../store/store.ts';
 
 export type InitialStateDeps = Readonly<{ store: Store; clock: Clock; random: Random }>;
@@ -35,7 +37,8 @@ export function bootstrapCluster(
 }
 
 /**
- * Loads a backup into the store and starts the log above the backup's index, so that object versions never decrease.
+ * Loads a backup into the store and migrates it. The log starts above the backup's index, so that object versions never
+ * decrease.
  */
 export function restoreCluster(
   deps: InitialStateDeps,
@@ -47,8 +50,10 @@ export function restoreCluster(
     index,
     chunks.map((chunk) => Buffer.from(chunk, 'base64')),
   );
+  // This manager is the only one, so the migration waits for no other.
+  if (store.format < CURRENT_FORMAT) store.apply(index + 1, migrationEntry(CURRENT_FORMAT));
   const raftId = newId(random);
-  apply(deps, 'restore the cluster', index + 1, [
+  apply(deps, 'restore the cluster', store.index + 1, [
     ...restoredObjects(store, start, raftId, hostname),
     ...distrustActions(store, deps.clock.now()),
   ]);

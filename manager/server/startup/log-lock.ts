@@ -11,6 +11,8 @@ export type LogLockPorts = Readonly<{
    * previous key stays valid until the new key is set a second time.
    */
   setKek(key: Key): void;
+  /** Encrypts the manager's other files for `key`. It is called with the first key and before each change. */
+  beforeChange(key: Key): Promise<void>;
   /** Reports whether the TLS key on disk is encrypted with `key`. */
   isTlsLockedBy(key: Uint8Array): Promise<boolean>;
 }>;
@@ -44,9 +46,13 @@ export class LogLock {
 
   /** Applies changes of the cluster's unlock key until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
+    let previous: Uint8Array | undefined;
     try {
       for await (const { unlockKey } of clusterVersions(this.#deps, signal)) {
         const key = unlockKey.length > 0 ? new Uint8Array(unlockKey) : undefined;
+        if (previous === undefined || !isSame(previous, unlockKey))
+          await this.#ports.beforeChange(key);
+        previous = unlockKey;
         if (key === undefined) await this.#open(signal);
         else if (this.#ports.logOpens(undefined)) await this.#lock(key, signal);
         else await this.#replace(key, signal);

@@ -9,6 +9,7 @@ import { isIdentityLockedBy, readIdentity } from '../../../shared/pki/io/identit
 import { parseUnlockKey } from '../../../shared/pki/unlock-key.ts';
 import type { ManagerStart } from '../../../shared/process/manager-start.ts';
 import { provide, resolve, token } from '../../../shared/process/open.ts';
+import { KeptSnapshot } from '../../operations/migration/io/kept-snapshot.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { logOpens } from '../../raft/io/log-owner.ts';
 import { startWorkerConsensus } from '../../raft/io/start.ts';
@@ -36,6 +37,7 @@ export const STORE = token<Store>('Store');
 export const CONSENSUS = token<Consensus>('Consensus');
 export const WRITER = token<StoreWriter>('Writer');
 export const LOG_LOCK = token<LogLock>('LogLock');
+export const KEPT_SNAPSHOT = token<KeptSnapshot>('KeptSnapshot');
 
 /** Loads the node's identity, starts Raft and registers this manager's replica of the store. Disposing the result stops Raft. */
 export async function openReplica(
@@ -46,6 +48,9 @@ export async function openReplica(
   const identity = new IdentityHolder(await readIdentity(start.certificateDir, kek));
   const store = new Store();
   followCertificate({ identity, store, log }, start.certificateDir, kek);
+  const keptSnapshot = new KeptSnapshot({ store, clock, log }, start.stateDir, kek);
+  // A restored backup is itself the state before its migration.
+  if (start.mode.kind !== 'restore') store.beforeMigration(() => keptSnapshot.saveInBackground());
 
   const raftDir = join(start.stateDir, 'raft');
   await createDirectory(raftDir, 0o700);
@@ -69,6 +74,7 @@ export async function openReplica(
   });
   provide(IDENTITY, () => identity);
   provide(STORE, () => store);
+  provide(KEPT_SNAPSHOT, () => keptSnapshot);
   provide(CONSENSUS, () => consensus);
   provide(WRITER, () => new StoreWriter({ consensus, store, clock, random }));
   provide(
@@ -79,6 +85,7 @@ export async function openReplica(
         {
           logOpens: (key) => logOpens(raftDir, key),
           setKek: (key) => consensus.setKek(key),
+          beforeChange: (key) => keptSnapshot.setKey(key),
           isTlsLockedBy: (key) => isIdentityLockedBy(start.certificateDir, key),
         },
         kek,

@@ -45,6 +45,7 @@ export function leaderPorts(
     members: new Members(deps),
     alertSinks: new AlertSinks({ ...deps, sendMessage: unused }),
     audit: unusedPort(),
+    migration: unusedPort(),
     copier: unusedPort(),
     replacer: unusedPort(),
     controller: unusedPort(),

@@ -465,7 +465,7 @@ test('snapshots contain all objects ordered by table and id, regardless of size'
   const chunks = [...store.snapshot()];
   t.true(chunks.every(({ length }) => length < 400_000));
   const read = chunks.flatMap((chunk) => StoreSnapshotChunk.decode(chunk).objects);
-  const ids = read.map(({ kind }) => kind?.value.id ?? '');
+  const ids = read.flatMap(({ kind }) => kind?.value.id ?? []);
   t.deepEqual(ids, [...store.all('secret')].map(({ id }) => id).sort());
 });
 

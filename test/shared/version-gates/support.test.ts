@@ -18,6 +18,7 @@ test('every name that was ever announced is still announced', (t) => {
     'bind-merges',
     'data-deletion',
     'fallback-logins',
+    'format-2',
     'image-checks',
     'stack-values',
     'internal-routes',

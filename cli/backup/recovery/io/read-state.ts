@@ -2,6 +2,9 @@ import { BackupFileError } from '../../../../shared/backups/format.ts';
 import { BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
 import type { StoreObject } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StoreSnapshotChunk } from '../../../../shared/gen/shoal/v1/store.ts';
+import { FIRST_FORMAT, readableFormat } from '../../../../shared/migrations/format.ts';
+import { migrationsAfter } from '../../../../shared/migrations/list.ts';
+import { migrateObjects } from '../../../../shared/migrations/objects.ts';
 import { warn } from '../../../output/io/output.ts';
 import { type BackupReader, openBackup } from '../../io/backup-file.ts';
 import type { BackupSource } from '../../io/backup-source.ts';
@@ -40,10 +43,12 @@ export async function withIntactState(
 
 async function decode(reader: BackupReader, passphrase: Passphrase): Promise<LostCluster> {
   const objects: StoreObject[][] = [];
+  let format = FIRST_FORMAT;
   const passphrases = [passphrase.value, ...passphrase.legacyVariants];
   for await (const encoded of reader.messages(passphrases, () => undefined)) {
     const { message } = BackupMessage.decode(encoded);
+    if (message?.$case === 'header') format = readableFormat('the backup', message.value.format);
     if (message?.$case === 'chunk') objects.push(StoreSnapshotChunk.decode(message.value).objects);
   }
-  return lostCluster(objects.flat());
+  return lostCluster(migrateObjects(migrationsAfter(format), objects.flat()));
 }

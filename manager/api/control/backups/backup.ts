@@ -1,7 +1,6 @@
-import { BACKUP_FORMAT } from '../../../../shared/backups/wire.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import type { BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
+import type { BackupHeader, BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
 import type { Consensus, StateMachine } from '../../../raft/client/consensus.ts';
 import { TABLE_NAMES } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
@@ -22,23 +21,31 @@ export async function* backup(
   signal: AbortSignal,
 ): AsyncGenerator<BackupMessage> {
   await consensus.readBarrier(signal);
+  yield* backupMessages(store, clock.now());
+}
+
+/** Returns a backup of this replica's state at the time of the call. The chunks are encoded during the iteration. */
+export function backupMessages(store: BackupDeps['store'], nowMs: number): Iterable<BackupMessage> {
   const cluster = store.cluster();
   if (cluster?.rootCa === undefined) {
     throw new ShoalError('unavailable', 'the cluster is not initialized yet: try again');
   }
   const { certificatePem, keyPem } = cluster.rootCa;
   const header = {
-    format: BACKUP_FORMAT,
+    format: store.format,
     clusterId: cluster.id,
     index: store.index,
     objects: TABLE_NAMES.reduce((sum, table) => sum + store.count(table), 0),
-    createdAtMs: clock.now(),
+    createdAtMs: nowMs,
     rootCertificatePem: certificatePem,
     rootKeyPem: keyPem,
     dataPathPort: cluster.dataPathPort,
     addressRanges: cluster.spec?.addressRanges,
   };
-  const chunks = store.snapshot(); // Taken at `header.index`, because there is no await in between.
+  return messagesOf(header, store.snapshot());
+}
+
+function* messagesOf(header: BackupHeader, chunks: Iterable<Uint8Array>): Generator<BackupMessage> {
   yield { message: { $case: 'header', value: header } };
   for (const chunk of chunks) yield { message: { $case: 'chunk', value: Buffer.from(chunk) } };
 }

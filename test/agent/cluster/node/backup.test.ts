@@ -47,7 +47,10 @@ for (const [title, messages] of BAD) {
 }
 
 test('readBackup() reports the format of a backup from a newer version', async (t) => {
-  const error = await t.throwsAsync(readBackup(all(header({ format: 2 }), chunk)));
-  t.true(isShoalError(error, 'unimplemented'));
-  t.regex(error?.message ?? '', /format 2/);
+  const error = await t.throwsAsync(readBackup(all(header({ format: 99 }), chunk)));
+  t.true(isShoalError(error, 'failed-precondition'));
+  t.regex(
+    error?.message ?? '',
+    /^the backup has data format 99, .* install the version that wrote/,
+  );
 });

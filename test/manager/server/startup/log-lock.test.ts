@@ -41,6 +41,7 @@ class Host {
       deps,
       {
         logOpens,
+        beforeChange: async () => undefined,
         isTlsLockedBy: async (key) => this.tls !== undefined && this.tls === key[0],
         setKek: (key) => this.#due.push(() => void this.#log.setKek(key)),
       },

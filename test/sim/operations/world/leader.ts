@@ -52,6 +52,7 @@ export function startLeader(world: Environment, consensus: Term): Leader {
       traffic,
       openOutside: () => world.outside.metrics,
     }),
+    migration: { keepSnapshot: unmodelled, commit: unmodelled },
     copier: modelCopier(world),
     replacer: modelReplacer(world),
     pruneImages: unmodelled,
