@@ -27,7 +27,7 @@ import {
 } from '../stack/history.ts';
 import { CONFLICT_FLAGS, fileChoicesOf, LOAD_FLAGS } from '../stack/load/flags.ts';
 import type { NameCheck } from '../stack/load/load.ts';
-import { removeKeepingData, removeWithData, requireDeletions } from '../stack/remove.ts';
+import { removeKeepingData, removeWithData } from '../stack/remove.ts';
 import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
 import { rollBackStack, rollbackDifference } from '../stack/rollback.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
@@ -119,11 +119,8 @@ export async function deployStack(
       outcome = RESUMABLE;
     },
   };
-  if (options.expiresVolumes) {
-    if (!options.expiresInMs)
-      throw new UsageError('--expire-volumes requires --expires with a duration');
-    await requireDeletions(engine, '--expire-volumes');
-  }
+  if (options.expiresVolumes && !options.expiresInMs)
+    throw new UsageError('--expire-volumes requires --expires with a duration');
   const run = (signal: AbortSignal) =>
     deploy(engine, { flags, rest, checkName }, { ...options, signal });
   await interruptible(engine, run, () => outcome);

@@ -214,7 +214,7 @@ function planService(
   if (missing.length > 0) return { ...item, verdict: 'wait', notes: missing, isRefused: true };
   const body = existing
     ? keepingVolumePolicy(member.converted.body, existing.Spec)
-    : withVolumePolicy(member.converted.body, options.features ?? new Set());
+    : withVolumePolicy(member.converted.body);
   const make = { body };
   const notes = [
     ...member.notes,

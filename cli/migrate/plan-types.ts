@@ -3,8 +3,6 @@ import type { ServiceSpecJson } from '../../shared/docker/api/service-spec.ts';
 import type { RestartPolicy } from './labels.ts';
 
 export type Options = Readonly<{
-  /** The open version gates of the Shoal cluster. */
-  features?: ReadonlySet<string>;
   /** Names of the services and containers to migrate, along with their dependencies. Empty means everything. */
   only: readonly string[];
   /** Stop each original before its replacement starts. Otherwise, only workloads that write no data start in Shoal. */

@@ -12,7 +12,6 @@ import {
   postponedLines,
 } from '../../shared/project/preview/removal-text.ts';
 import { removeStack } from '../../shared/project/steps/apply.ts';
-import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { follow } from '../follow/io/follow.ts';
@@ -48,7 +47,6 @@ export async function removeWithData(
   stack: string,
   { isConfirmed, timeoutMs }: DeletionOptions,
 ): Promise<void> {
-  await requireDeletions(engine, '--volumes');
   const data = await readData(engine, stack, 'sizes');
   const hasData = ownVolumes(data).length > 0 || deletesValues(data);
   if (!hasData && data.Services.length === 0) {
@@ -81,14 +79,6 @@ export async function removeWithData(
   for (const { Name } of ownVolumes(data)) printLine(`Removing volume ${Name}`);
   await removeObjects(engine, stack);
   await awaitDeletion(engine, stack, timeoutMs);
-}
-
-/** Throws unless all nodes can delete the volumes of a stack. */
-export async function requireDeletions(engine: Engine, flag: string): Promise<void> {
-  if ((await clusterFeatures(engine)).has('data-deletion')) return;
-  throw new Error(
-    `${flag} requires Shoal 0.7.0 on all nodes: upgrade them, or use "shoal volume rm --node NODE VOLUME"`,
-  );
 }
 
 /** Waits until only nodes that are down have copies left. */

@@ -12,7 +12,6 @@ import { hasGeneratedName } from '../../shared/project/steps/steps.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { isTerminal, printLine, warn } from '../output/io/output.ts';
-import { convertVolumes } from '../volume/io/replace.ts';
 import { replaceVolumeSecrets } from '../volume/io/volume-update.ts';
 import { mergedSummary } from './merged-lines.ts';
 import type { DeployOptions } from './options.ts';
@@ -40,7 +39,6 @@ export async function upload(
   await prepareBinds(engine, change.stack, change.binds);
   for (const { volume, nodeId } of storage.adoptions.filter((one) => !filled.includes(one.volume)))
     await repeat(() => changeLocation(engine, volume, { Action: 'restored', Node: nodeId }));
-  if (!change.hasReleaseConversions) await convertVolumes(engine, change.conversions);
 }
 
 function summaryLines(summary: readonly SummaryLine[], isVerbose: boolean): string[] {

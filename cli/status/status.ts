@@ -89,7 +89,7 @@ export type WorkloadStatus = Readonly<{
 export function statusOf(facts: StatusFacts, project?: string): Status {
   const { isCurrent, nodes, services, urlBase, operations, release } = facts;
   const problems = facts.problems?.Problems;
-  const isKnown = isCurrent && problems?.some(({ Kind }) => Kind === 'health-unknown') === false;
+  const isKnown = isCurrent && problems !== undefined;
   const healthOf = (isOwn: (object: ProblemJson['Object']) => boolean): Health =>
     severest(problems?.filter((one) => isOwn(one.Object)) ?? []) ??
     (isKnown ? 'healthy' : 'unknown');

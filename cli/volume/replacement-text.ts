@@ -30,16 +30,6 @@ export function replacementLines(
   return revertible.length > 0 ? [...lines, undo] : lines;
 }
 
-export function conversionLines(
-  { Volumes }: VolumeReplacementJson,
-  requested: readonly VolumeContentJson[],
-): string[] {
-  return Volumes.flatMap(({ Volume, NodeName, SetAside }) => {
-    const kind = requested.find((one) => one.Volume === Volume)?.ConvertTo;
-    return kind ? conversionLine({ From: Volume, To: kind, NodeName, SetAside }) : [];
-  });
-}
-
 export function conversionLine({
   From,
   To,

@@ -1,10 +1,14 @@
 import { SHOAL_VERSION } from '../../shared/version.ts';
-import { FEATURES, VERSION_GATES, type VersionGate } from '../../shared/version-gates/table.ts';
+import {
+  gatedFeatures,
+  VERSION_GATES,
+  type VersionGate,
+} from '../../shared/version-gates/table.ts';
 import { fromTemplate, table } from './page.ts';
 
 /** Renders the compatibility policy and the list of version gates. */
 export function renderVersions(): string {
-  const rows = FEATURES.map((feature) => {
+  const rows = gatedFeatures().map((feature) => {
     const gate = VERSION_GATES[feature];
     const title = gate.title.replace(/^./, (first) => first.toUpperCase());
     return [title, gate.usage, requiredOn(gate), gate.since, `\`${feature}\``];
@@ -15,7 +19,7 @@ export function renderVersions(): string {
   });
 }
 
-function requiredOn({ requiresAllNodes, restrictsTask, network }: VersionGate): string {
+function requiredOn({ requiresAllNodes, restrictsTask }: VersionGate): string {
   if (requiresAllNodes) return 'all nodes';
-  return restrictsTask || network ? "managers, the tasks' nodes" : 'managers';
+  return restrictsTask ? "managers, the tasks' nodes" : 'managers';
 }

@@ -86,7 +86,7 @@ export class Autoscaler {
         const watched = loop.service(service.id);
         const stored =
           watched === undefined ? store.get('autoscaling', service.id) : watched.stored;
-        const learned = watched?.learner?.status(clock.now(), loop.canForecast);
+        const learned = watched?.learner?.status(clock.now());
         const samples =
           request.history && !detail.isOverview
             ? watched?.loadHistory.samples(clock.now(), clock.monotonicMs())

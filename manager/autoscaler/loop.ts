@@ -5,7 +5,6 @@ import type { SampleBatch } from '../../shared/gen/shoal/v1/peer.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { DECISION_INTERVAL_MS } from '../../shared/model/autoscale/autoscale.ts';
 import { withReplicas } from '../../shared/model/service/replicas.ts';
-import { blockingNode } from '../../shared/version-gates/support.ts';
 import type { TrafficReader } from '../integrations/traffic/types.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../model/loop/loop.ts';
 import { scalingOf, scalingOfSpec } from '../model/services/scaling.ts';
@@ -76,7 +75,6 @@ export class AutoscaleLoop implements LoopBody {
   #wake: () => void = () => undefined;
   #nextRoundMs = 0;
   #externalSourcesChanged = true;
-  #canForecast: boolean | undefined;
   /** The cores of the saturated nodes, until a node changes. */
   #saturated: ReadonlyMap<string, number> | undefined;
   #modelsLeft = 0;
@@ -102,13 +100,6 @@ export class AutoscaleLoop implements LoopBody {
 
   ids(): Iterable<string> {
     return this.#services.keys();
-  }
-
-  /** Reports whether all managers support forecasts. Until then, models learn but are neither used nor stored. */
-  get canForecast(): boolean {
-    this.#canForecast ??=
-      blockingNode(this.#deps.store.all('node'), 'load-forecasts') === undefined;
-    return this.#canForecast;
   }
 
   /** Accepts samples from agents. Data about other nodes' tasks, or services that a node cannot reach, is ignored. */
@@ -186,8 +177,7 @@ export class AutoscaleLoop implements LoopBody {
         else this.#watch(change.object);
         isUrgent = this.#wakeIfHeld(change.object.id) || isUrgent;
       } else if (change.table === 'autoscaling') this.#recorded(change);
-      else if (change.table === 'node')
-        [this.#canForecast, this.#saturated] = [undefined, undefined];
+      else if (change.table === 'node') this.#saturated = undefined;
     }
     return isUrgent || this.#leftOver.size > 0 || (wasEmpty && this.#services.size > 0);
   }
@@ -307,7 +297,7 @@ export class AutoscaleLoop implements LoopBody {
     roomFor: RoomCheck | undefined,
   ): Unit | undefined {
     const { monotonicMs } = moment;
-    const outlook = this.canForecast ? service.learner?.outlook(moment.nowMs) : undefined;
+    const outlook = service.learner?.outlook(moment.nowMs);
     let input = service.input(this.#deps, monotonicMs, outlook);
     const saturation = roomFor && this.#saturationOf(service, roomFor);
     if (saturation !== undefined) input = { ...input, saturation };
@@ -364,7 +354,7 @@ export class AutoscaleLoop implements LoopBody {
 
   #modelToStore({ learner, stored }: WatchedService): LoadModel | undefined {
     const isDue = learner === undefined ? stored?.model !== undefined : learner.shouldSave;
-    if (!isDue || this.#modelsLeft === 0 || !this.canForecast) return undefined;
+    if (!isDue || this.#modelsLeft === 0) return undefined;
     this.#modelsLeft -= 1;
     return learner?.save() ?? NO_MODEL;
   }

@@ -8,7 +8,6 @@ import { messageOf } from '../../shared/errors.ts';
 import { type Node, type Service, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { jsonFields } from '../../shared/json/fields.ts';
 import { STACK_IMAGE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { supports } from '../../shared/version-gates/support.ts';
 import {
   bodyOf,
   checkResponse,
@@ -116,7 +115,7 @@ function nodesRunning(view: ReadView, { id }: Service): Map<string, Node> {
   const nodes = [...view.tasksOfService(id)]
     .filter(({ status }) => status?.state === TaskState.RUNNING)
     .flatMap(({ nodeId }) => view.get('node', nodeId) ?? [])
-    .filter((node) => !isDown(node) && supports(node.description?.features, 'image-checks'));
+    .filter((node) => !isDown(node));
   return new Map(nodes.map((node) => [JSON.stringify(node.description?.platform ?? {}), node]));
 }
 

@@ -3,7 +3,6 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicatedNameOf } from '../../shared/model/volume/auto-replication.ts';
 import { hasCacheVolumes } from '../../shared/model/volume/classify.ts';
 import { copyObstacle } from '../../shared/model/volume/copy-support.ts';
-import { blockingNode } from '../../shared/version-gates/support.ts';
 import { NodeFinder } from '../model/nodes/node-finder.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import type { ReadView } from '../store/types.ts';
@@ -46,8 +45,6 @@ function isLeftLocal(service: Service | undefined, volume: string): boolean {
 }
 
 function clusterAdvice(view: ReadView, nodes: readonly Node[]): string | undefined {
-  if (blockingNode(nodes, 'volume-conversion') !== undefined)
-    return 'upgrade the managers with "shoal cluster upgrade", so that volumes can be replicated';
   const isUnable = (node: Node) => copyObstacle(node) !== undefined;
   if (
     nodes

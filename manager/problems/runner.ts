@@ -23,10 +23,8 @@ import {
 import { TURN_MS } from '../model/loop/turns.ts';
 import { missingPaths } from '../model/nodes/paths.ts';
 import { StoredTask } from '../model/services/replicas.ts';
-import { managerWithoutAlerts } from '../model/version-gates.ts';
 import type { Consensus, MemberStatus } from '../raft/client/consensus.ts';
 import { ANY_ROUTE } from '../store/route-keys.ts';
-import { removeAction } from '../store/tables.ts';
 import type { Change, ChangeBatch } from '../store/types.ts';
 import { evaluateCertificate } from './certificates.ts';
 import { evaluateCluster, evaluateSink } from './cluster.ts';
@@ -111,7 +109,6 @@ class ProblemTracker implements LoopBody {
   readonly #startedMs: number;
   #polledMs: number;
   #pendingMs = 0;
-  #isSuspended = false;
   #members: readonly MemberStatus[] = [];
   #usage: ReadonlyMap<string, number | undefined> = new Map();
   #imageChecks: ImageChecks | undefined;
@@ -178,13 +175,7 @@ class ProblemTracker implements LoopBody {
   decide(): Round {
     const { store, clock } = this.#deps;
     const nowMs = clock.monotonicMs();
-    const wasSuspended = this.#isSuspended;
-    this.#isSuspended = managerWithoutAlerts(store) !== undefined;
-    if (this.#isSuspended) {
-      this.#queue.clear();
-      return { units: [...store.all('alert')].map(({ id }) => [removeAction('alert', id)]) };
-    }
-    if (this.#steps.take() !== 0 || wasSuspended) this.#queue.addAll();
+    if (this.#steps.take() !== 0) this.#queue.addAll();
     for (const { type, id, atMs } of this.#rechecks.values())
       if (atMs <= nowMs) this.#queue.add(type, id);
     const hasRoutes = store.countByKey('service', 'route', ANY_ROUTE) > 0;

@@ -11,7 +11,6 @@ import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
-import { blockingNode } from '../../shared/version-gates/support.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
@@ -21,7 +20,7 @@ import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { nameOf } from '../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../model/volumes/task-data.ts';
-import { expectAction, requireAction, updateAction } from '../store/tables.ts';
+import { expectAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { CAUSES, type StopCause } from './causes.ts';
 import { hasFailedBefore, hasTurnBefore } from './update-turn.ts';
@@ -184,12 +183,8 @@ export class StopBudget {
     const services = this.#members.map(({ service }) => (service.id === own.id ? own : service));
     const others = services.filter(({ id }) => !this.#users.has(id));
     const write = (service: Service) => updateAction('service', service);
-    // Rewriting the others would fail `docker stack deploy`, which reads all versions before its first update. It is
-    // necessary only if an older manager, which cannot check a version, has accepted the label.
-    if (others.length === 0 || blockingNode(this.#view.all('node'), 'availability-groups'))
-      return services.map(write);
+    // Rewriting the others would fail `docker stack deploy`, which reads all versions before its first update.
     return [
-      requireAction('availability-groups'),
       ...others.map((service) => expectAction('service', service)),
       ...services.filter(({ id }) => this.#users.has(id)).map(write),
     ];

@@ -14,7 +14,6 @@ import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { PREDEFINED_NETWORKS } from '../../shared/model/network/host-network.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
-import { blockingNode } from '../../shared/version-gates/support.ts';
 import { takesTraffic } from '../model/nodes/items.ts';
 import { servesRoutes } from '../model/routes/route-readiness.ts';
 import { withPresentFiles } from '../model/services/earlier-spec.ts';
@@ -73,7 +72,7 @@ export function workingVersionOf(
   nowMs: number,
 ): WorkingVersion | undefined {
   const { spec, specVersion, updateStatus, workingVersion: known } = stored;
-  if (isJob(spec) || blockingNode(view.all('node'), 'working-versions')) return undefined;
+  if (isJob(spec)) return undefined;
   if (spec === undefined || updateStatus?.state.endsWith('completed') === false) return known;
   // The orchestrator removes the record as soon as a later version works, so the stored version is unproven.
   if (known?.spec !== undefined && replacesTasks(known.spec, spec)) return known;

@@ -3,8 +3,7 @@
 import type { HttpRoute } from '../../shared/gen/shoal/v1/ingress.ts';
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { wildcardOf } from '../../shared/model/http/host-name.ts';
-import type { RouteGate } from '../../shared/model/http/route-options.ts';
-import { routeAddresses, routeGates } from '../../shared/model/http/routes.ts';
+import { routeAddresses } from '../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { canaryRulesOf } from '../../shared/model/service/rollout-labels.ts';
 
@@ -28,16 +27,12 @@ export function claimedRoutes({ spec, previousSpec, updateStatus }: Service): re
   return canRollBack ? [...routesOfSpec(spec), ...routesOfSpec(previousSpec)] : routesOfSpec(spec);
 }
 
-/** Returns the key of the `route` index for the services whose routes need a version gate. */
-export const gateKey = (gate: RouteGate) => `gate ${gate}`;
-
 export function routeKeys(service: Service): string[] {
   const routes = claimedRoutes(service);
   if (routes.length === 0) return [];
-  const gates = routeGates(service.spec?.labels ?? {}).map(gateKey);
   const kinds = new Set(routes.map(({ internal }) => (internal ? INTERNAL_ROUTE : PUBLIC_ROUTE)));
   const hosts = routes.flatMap((route) => route.hosts);
-  return [ANY_ROUTE, ...kinds, ...gates, ...routeAddresses(routes), ...hosts];
+  return [ANY_ROUTE, ...kinds, ...routeAddresses(routes), ...hosts];
 }
 
 export function routeDomainKeys(service: Service): string[] {

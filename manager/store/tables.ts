@@ -80,7 +80,7 @@ export function removeAction(table: TableName, id: string, version = 0): StoreAc
 
 /**
  * Fails the transaction with `out-of-sequence` if the object has changed since it was read, even by an earlier action of
- * the same transaction. All managers must support the feature `availability-groups`.
+ * the same transaction.
  */
 export function expectAction(table: TableName, { id, meta }: AnyObject): StoreAction {
   return { action: { $case: 'expect', value: { kind: table, id, version: meta?.version ?? 0 } } };

@@ -12,7 +12,7 @@ import type {
   StoreTransaction,
 } from '../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { VERSION_GATES } from '../../shared/version-gates/table.ts';
+import { FEATURES } from '../../shared/version-gates/table.ts';
 import { withRecord } from './scale-log.ts';
 import { type AnyObject, isTableName, uniqueName } from './tables.ts';
 import { forbiddenTaskChange, statusMovesForward } from './task-rules.ts';
@@ -114,7 +114,7 @@ class Draft {
         this.#decided(action.value);
         return undefined;
       case 'require':
-        if (Object.hasOwn(VERSION_GATES, action.value.name)) return undefined;
+        if (FEATURES.includes(action.value.name)) return undefined;
         throw new TypeError(`cannot apply an entry that needs the feature ${action.value.name}`);
       case undefined:
         // A newer version wrote this action. Skipping it would make the replicas diverge silently.

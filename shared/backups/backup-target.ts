@@ -2,7 +2,6 @@ import { ShoalError } from '../errors.ts';
 import type { BackupSchedule } from '../gen/shoal/v1/objects.ts';
 import { type Address, addressOf, parseHttpUrl } from '../net/address.ts';
 import { decodeText } from '../text/text.ts';
-import { usesS3Options } from '../version-gates/table.ts';
 import { RESTIC_PREFIX, type ResticLocation, resticLocation } from './restic-location.ts';
 
 /** `region` and `virtualHosted` apply only to a repository on S3. */
@@ -79,6 +78,10 @@ export function backupTarget(schedule: BackupSchedule): BackupTarget {
     prefix,
     virtualHosted,
   };
+}
+
+function usesS3Options({ credentialsProfile, virtualHosted }: BackupSchedule): boolean {
+  return credentialsProfile !== '' || virtualHosted;
 }
 
 function resticTarget(schedule: BackupSchedule): ResticTarget {

@@ -1,6 +1,6 @@
 import type { MaintenancePlan, MaintenanceSpec } from '../gen/shoal/v1/maintenance.ts';
 import { type Node, NodeAvailability, NodeState } from '../gen/shoal/v1/objects.ts';
-import { shoalVersionOf, supports } from '../version-gates/support.ts';
+import { shoalVersionOf } from '../version-gates/support.ts';
 import { phaseOf, recordIn } from './plan.ts';
 
 const DEBIAN_ARCHITECTURES: Readonly<Record<string, string>> = {
@@ -45,8 +45,7 @@ export function skipReason(
   const { status, description, managerStatus } = node;
   const version = shoalVersionOf(node);
   if (status?.state !== NodeState.READY) return 'the node is down';
-  if (!supports(description?.features, 'maintenance') || description?.maintenance === undefined)
-    return `Shoal ${version} cannot follow a plan`;
+  if (description?.maintenance === undefined) return `Shoal ${version} cannot follow a plan`;
   const refusal = description.maintenance.refusals[spec?.kind ?? ''];
   if (refusal !== undefined) return refusal;
   if (spec?.kind === 'upgrade') {

@@ -493,14 +493,6 @@ const TABLE = {
     remedy:
       'start or reconnect the other managers, so that more than half of them are online. If they are gone for good, run "shoal cluster create --force-new-cluster" on a remaining one',
   },
-  'health-unknown': {
-    subject: 'cluster',
-    severity: 'warning',
-    condition:
-      'The leader runs a version before 0.4.0, or a manager runs 0.1.0, so the list of problems is incomplete. No alert is sent for this problem.',
-    delayMs: 0,
-    remedy: 'finish the upgrade with "shoal cluster upgrade"',
-  },
   'quorum-at-risk': {
     subject: 'cluster',
     severity: 'warning',

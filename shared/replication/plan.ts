@@ -14,8 +14,6 @@ export type Facts = Readonly<{
   isDue(nodeId: string): boolean;
   /** Returns the best node for a copy next to `remaining`. It can be a former copy, but not one of `copies`. */
   candidate(remaining: string): string | undefined;
-  /** Reports whether the managers and the nodes of the copies support growth without the peer. */
-  canGrowAlone(): boolean;
   newSecret(): string;
 }>;
 type Change = Partial<Replication> | undefined;
@@ -35,7 +33,7 @@ function planReady(record: Replication, facts: Facts): Change {
     addCopy(record, facts) ??
     nameLeaving(record, facts) ??
     dropRetired(record) ??
-    growAlone(record, facts)
+    growAlone(record)
   );
 }
 
@@ -110,9 +108,9 @@ function dropRetired(record: Replication): Change {
 }
 
 /** Rule 11. The only current copy has its space, and does not wait for the other one. */
-function growAlone(record: Replication, facts: Facts): Change {
+function growAlone(record: Replication): Change {
   const { current, extended, sizeBytes } = record;
   if (isRedundant(record) || minimumSize(record) >= sizeBytes) return undefined;
   const hasSpace = current.every((id) => extended.includes(id));
-  return hasSpace && facts.canGrowAlone() ? { deviceBytes: sizeBytes } : undefined;
+  return hasSpace ? { deviceBytes: sizeBytes } : undefined;
 }

@@ -1,35 +1,21 @@
 import { sameValue } from '../model/equal.ts';
-import { FEATURES, type Feature, type Subjects, VERSION_GATES } from './table.ts';
-
-/** The features that each kind of object can use. */
-const CANDIDATES = Map.groupBy(
-  FEATURES.flatMap((feature) =>
-    Object.keys(VERSION_GATES[feature].detect).map((kind) => ({ kind, feature })),
-  ),
-  ({ kind }) => kind,
-);
+import { type Feature, gatedFeatures, type Subjects, VERSION_GATES } from './table.ts';
 
 /** Returns the features that an object uses. */
 export function usedFeatures<K extends keyof Subjects>(
   kind: K,
   subject: Subjects[K] | undefined,
 ): Feature[] {
-  return (CANDIDATES.get(kind) ?? [])
-    .filter(({ feature }) => settingsOf(feature, kind, subject))
-    .map(({ feature }) => feature);
+  return gatedFeatures().filter((feature) => settingsOf(feature, kind, subject));
 }
 
-/**
- * Returns the features that a write turns on or reconfigures. `before` is undefined for a new object. A caller that knows the
- * features of `after` passes them as `used`.
- */
+/** Returns the features that a write turns on or reconfigures. `before` is undefined for a new object. */
 export function changedFeatures<K extends keyof Subjects>(
   kind: K,
   after: Subjects[K] | undefined,
   before: Subjects[K] | undefined,
-  used = usedFeatures(kind, after),
 ): Feature[] {
-  return used.filter(
+  return usedFeatures(kind, after).filter(
     (feature) => !sameValue(settingsOf(feature, kind, after), settingsOf(feature, kind, before)),
   );
 }

@@ -97,8 +97,7 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
       filled.includes(volume) ? [] : text,
     );
     const changes = { ...edit, findings, summary, notes: [...warnings, ...edit.notes] };
-    const hasEffect =
-      edit.steps.length > 0 || (edit.source !== undefined && !sameValue(draft, base));
+    const hasEffect = edit.steps.length > 0 || !sameValue(draft, base);
     const apply = async (onStep: (step: Step) => void, allowed: Allowed) => {
       try {
         const recorded = await applyEdit(cluster, edit, { onStep, ...allowed, keepData, findings });
@@ -112,7 +111,7 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
       ...result,
       errors,
       lifted,
-      canCopy: deployed.features.has('data-carries'),
+      canCopy: true,
       changes,
       ...(errors.length === 0 && hasEffect && { apply }),
     };

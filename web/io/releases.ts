@@ -19,7 +19,6 @@ import {
 } from '../../shared/project/preview/overrides.ts';
 import { readPlan, readServicePlan } from '../../shared/project/preview/read-plan.ts';
 import { prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
-import { clusterFeatures } from '../../shared/project/steps/check-steps.ts';
 import type { DifferenceLine } from '../../shared/project/steps/io/difference.ts';
 import { followedBranch, stackPath } from '../../shared/project/steps/release.ts';
 import { change, cluster } from './api.ts';
@@ -83,22 +82,20 @@ export async function previewStackRollback(
   to: number,
   keepData: boolean,
 ): Promise<StackRollback> {
-  const features = await clusterFeatures(cluster);
-  const checksPlans = features.has('release-plans');
   const bodyOf = (To: number, allowed: Allowed) => ({
     To,
-    ...(checksPlans && { AllowDestructive: allowed.allowDestructive ?? false }),
+    AllowDestructive: allowed.allowDestructive ?? false,
     ...(allowed.allowSharedVolumes && { AllowSharedVolumes: true }),
     ...(allowed.allowDowntime && { AllowDowntime: true }),
     ...(allowed.allowEmptyVolumes && { AllowEmptyVolumes: true }),
     ...(keepData && { KeepData: true }),
   });
-  const preview = await withOverrides(checksPlans ? OVERRIDES : [], (allowed) =>
+  const preview = await withOverrides(OVERRIDES, (allowed) =>
     previewRollback(cluster, stack, bodyOf(to, allowed)),
   );
   const plan = await readPlan(cluster, preview.change);
   const [newest] = await cluster.get<ReleaseJson[]>(`${stackPath(stack)}/releases`);
-  const git = features.has('git-sources') ? await followedBranch(cluster, stack) : undefined;
+  const git = await followedBranch(cluster, stack);
   const start = async (allowed: Allowed) => {
     await prepareBinds(cluster, stack, preview.binds);
     await cluster.post(
@@ -111,7 +108,7 @@ export async function previewStackRollback(
     ...plan,
     difference: await compareSpecs(cluster, stack, preview.change, [preview.release.RollbackTo]),
     findings: [...plan.findings, ...preview.binds.findings],
-    canCopy: features.has('data-carries'),
+    canCopy: true,
     hasEffect: preview.steps.length > 0 || newest?.State !== 'deployed' || newest.Kind === 'undo',
     notices: pauseNotices(git),
     start,

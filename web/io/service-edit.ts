@@ -14,7 +14,7 @@ import { mergedEdit } from '../../shared/project/edit/merge-edit.ts';
 import type { Finding } from '../../shared/project/plan/findings.ts';
 import { readServicePlan } from '../../shared/project/preview/read-plan.ts';
 import { applyStep } from '../../shared/project/steps/apply.ts';
-import { checkSteps, clusterFeatures } from '../../shared/project/steps/check-steps.ts';
+import { checkSteps } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/steps/io/difference.ts';
 import { type Step, stepsBetween } from '../../shared/project/steps/steps.ts';
 import { withVolumePolicy } from '../../shared/project/steps/volume-policy.ts';
@@ -107,9 +107,8 @@ function refuse(path: string): never {
 
 /** Checks all steps of a plan, and then applies them in order. Calls `onStep` before each one. */
 export async function applyPlan(plan: Plan, onStep: (step: Step) => void): Promise<void> {
-  const features = await clusterFeatures(cluster);
   const steps = plan.steps.map((step) =>
-    step.kind === 'create' ? { ...step, spec: withVolumePolicy(step.spec, features) } : step,
+    step.kind === 'create' ? { ...step, spec: withVolumePolicy(step.spec) } : step,
   );
   const refusals = await checkSteps(cluster, steps);
   if (refusals.length > 0)

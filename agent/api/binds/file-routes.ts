@@ -18,7 +18,6 @@ import { isDown } from '../../../shared/model/node/down.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
 import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import { isPreparation } from '../../containers/shipped/io/volume-records.ts';
 import { withDeadline } from '../engine/routes/common.ts';
@@ -81,7 +80,6 @@ async function compare(deps: BindFileDeps, call: Call): Promise<BindCopiesJson> 
       : ((await send(deps, call, node, `${volume}/compare`, body)) as BindCopyJson);
   const copyOn = async (node: Node): Promise<BindCopyJson> => {
     if (isDown(node)) return copyOnDownNode(deps, call, node, volume);
-    if (!supports(node.description?.features, 'bind-merges')) return { State: 'outdated' };
     // Most nodes have no copy, so the list of files goes only to those that need it.
     const { Files, ...version } = request;
     const first = await ask(node, version);
@@ -94,7 +92,7 @@ async function compare(deps: BindFileDeps, call: Call): Promise<BindCopiesJson> 
       (error: unknown): BindCopyJson => ({ State: 'unchecked', Problem: messageOf(error) }),
     ),
   }));
-  const isFound = Nodes.some(({ Copy }) => Copy.InUse || Copy.State === 'outdated');
+  const isFound = Nodes.some(({ Copy }) => Copy.InUse);
   if (isFound || !(await isClusterVolume(deps, call, volume))) return { Nodes };
   const Problem = 'no running task mounts the replicated volume';
   return { Nodes: [{ ID: '', Hostname: volume, Copy: { State: 'unchecked', Problem } }] };

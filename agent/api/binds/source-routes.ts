@@ -15,8 +15,7 @@ import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
 import { isDown } from '../../../shared/model/node/down.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
-import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
-import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { usableFeatures } from '../../../shared/version-gates/support.ts';
 import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import type { ControlAccess } from '../engine/control-access.ts';
 import { usesHosts } from '../engine/permissions.ts';
@@ -55,7 +54,7 @@ async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> 
     isVolumeName(name) && can(call.caller, 'use', { kind: 'volume', name, labels: {} });
   const sources = sourcesOf(call).filter((source) => isUnlimited || isOwnVolume(source));
   const { objects: nodes } = await deps.access.control(call.caller).list('node', {}, call.signal);
-  const Features = FEATURES.filter((feature) => blockingNode(nodes, feature) === undefined);
+  const Features = usableFeatures(nodes);
   if (!isUnlimited && sources.length === 0) return json({ Features } satisfies BindSourcesJson);
   const limiter = new Limiter(CONCURRENT_NODES);
   // A failed join leaves a node that has never connected. It has no data of the cluster, and would block deployments.
@@ -67,9 +66,7 @@ async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> 
   const existing = sources.filter((name) =>
     Nodes.some(({ Sources }) => Sources[name] === 'present' || Sources[name] === 'written'),
   );
-  const RecordedVolumes = Features.includes('volume-copies')
-    ? await recordedVolumes(deps, existing, call.signal)
-    : [];
+  const RecordedVolumes = await recordedVolumes(deps, existing, call.signal);
   return json({ Features, VolumeNodes: Nodes, RecordedVolumes } satisfies BindSourcesJson);
 }
 
@@ -97,8 +94,6 @@ async function nodeSources(
   const base = { ID: node.id, Hostname: location.nodeName, Sources: {} };
   if (sources.length === 0) return base;
   if (node.id === deps.nodeId()) return { ...base, Sources: await deps.probe.states(sources) };
-  if (!supports(node.description?.features, 'stack-binds'))
-    return { ...base, Problem: 'it runs an older version of Shoal', Outdated: true };
   if (isDown(node)) return { ...base, Problem: 'it is down', Down: true };
   try {
     const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {

@@ -31,7 +31,6 @@ const CHECKS: Readonly<Record<string, string>> = {
   'node-unreachable': 'inbound',
   'quorum-at-risk': 'quorum',
   'no-quorum': 'quorum',
-  'health-unknown': 'cluster',
 } satisfies Partial<Record<ProblemKind, string>>;
 
 /** The host check that reports the same fault in more detail, if the fault is on this host. */

@@ -15,7 +15,7 @@ import type {
   NodePreview,
   RebootWindow,
 } from '../../../shared/gen/shoal/v1/maintenance.ts';
-import { type Node, NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
   exact,
   flag,
@@ -29,12 +29,7 @@ import {
 } from '../../../shared/json/codec.ts';
 import { isOpen, recordIn } from '../../../shared/maintenance/plan.ts';
 import { isAwaiting, skipReason } from '../../../shared/maintenance/selection.ts';
-import {
-  blockingNode,
-  shoalVersionOf,
-  supports,
-  unsupportedMessage,
-} from '../../../shared/version-gates/support.ts';
+import { shoalVersionOf } from '../../../shared/version-gates/support.ts';
 import type { ControlAccess } from '../engine/control-access.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
@@ -138,7 +133,7 @@ function nodeJson(
     Hostname: node.description?.hostname ?? '',
     Manager: node.managerStatus !== undefined,
     Version: shoalVersionOf(node),
-    FollowsPlans: supports(node.description?.features, 'maintenance'),
+    FollowsPlans: node.description?.maintenance !== undefined,
     Refusals: node.description?.maintenance?.refusals ?? {},
     NeedsReboot: node.description?.maintenance?.needsReboot ?? false,
     Phase: record?.phase ?? (isQueued ? 'waiting' : ''),
@@ -151,11 +146,6 @@ async function change({ access, packages, nodeId }: Deps, call: Call): Promise<R
   checkAdministrator(call);
   const request = maintenanceChange.decode(await call.json(), '');
   const control = access.control(call.caller);
-  // An older leader does not have the call at all.
-  const { objects } = await control.list('node', { roles: [NodeRole.MANAGER] }, call.signal);
-  const older = blockingNode(objects, 'maintenance');
-  if (older !== undefined && ['start', 'preview', 'set-window'].includes(request.action))
-    throw new HttpError(400, unsupportedMessage(older, 'maintenance'));
   for (const digest of Object.values(request.spec?.packages ?? {})) {
     if (!packages.has(digest))
       throw new HttpError(400, `package ${digest} was not uploaded to this manager`);

@@ -5,7 +5,6 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { exact, text } from '../../../shared/json/codec.ts';
 import { parseJoinToken } from '../../../shared/pki/join-token.ts';
-import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import type { ControlAccess } from '../engine/control-access.ts';
 import { withDeadline } from '../engine/routes/common.ts';
@@ -59,8 +58,12 @@ async function handOver(deps: Deps, call: Call): Promise<Reply> {
   }
   const { objects } = await control.list('node', {}, call.signal);
   const nodes = objects.filter(({ id }) => id !== deps.nodeId());
-  const older = nodes.find(({ description }) => !supports(description?.features, 'recovery'));
-  if (older !== undefined) throw new HttpError(409, unsupportedMessage(older, 'recovery'));
+  const pending = nodes.find(({ description }) => description === undefined);
+  if (pending !== undefined)
+    throw new HttpError(
+      409,
+      `node ${pending.id} has not connected yet: wait until it is ready, or remove it`,
+    );
   const limiter = new Limiter(CONCURRENT_NODES);
   await Promise.all(
     nodes.map((node) => limiter.run(() => send(deps, call, node, handover), call.signal)),

@@ -7,7 +7,6 @@ import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import { writeStreamToFile } from '../../../shared/io/write-stream.ts';
 import { type LayoutChange, layoutChange } from '../../../shared/model/volume/derived-volumes.ts';
 import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
-import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import { type Engine, EngineError, isNotFound } from '../../engine/io/engine.ts';
 import { createFileAtomically } from '../../files/io/atomic-file.ts';
 import { recordCopy } from '../../volume/io/locations.ts';
@@ -96,11 +95,7 @@ async function layoutFor(
     });
     return records.length > 0;
   };
-  if (replaces === undefined && !(await isOfService())) return undefined;
-  if ((await clusterFeatures(engine)).has('bind-restores')) return layout;
-  throw new Error(
-    'a restore between a bind and a named volume requires Shoal 0.6.0: upgrade all nodes',
-  );
+  return replaces !== undefined || (await isOfService()) ? layout : undefined;
 }
 
 async function archivePath(

@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import { NoDaemonError } from '../../engine/io/connection.ts';
 import { Engine } from '../../engine/io/engine.ts';
 import { retryRequest } from '../../follow/io/repeat.ts';
@@ -37,12 +36,9 @@ export async function openMigration(engine: Engine, address: string) {
   from.useRetries(retryRequest, true);
   const old = await readDockerSnapshot(from);
   const now = await readShoalSnapshot(engine, old);
-  // A host that is not a manager creates no services, and cannot ask for the features.
-  const features = now.isManager ? await clusterFeatures(engine) : new Set<string>();
   const engines = { from, engine };
   return {
-    plan: (options: Omit<Options, 'digest'>): Plan =>
-      plan(old, now, { ...options, digest, features }),
+    plan: (options: Omit<Options, 'digest'>): Plan => plan(old, now, { ...options, digest }),
     traefik: (only: readonly string[]) => traefikRoutes(old, only),
     run: (migrationPlan: Plan) =>
       untilStopped(STOPPING, async (signal) => {

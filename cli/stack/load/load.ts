@@ -10,7 +10,6 @@ import {
 import type { PullPolicy } from '../../../shared/project/compose/pull-policy.ts';
 import type { Stack } from '../../../shared/project/compose/stack.ts';
 import type { EarlySearches } from '../../../shared/project/preview/early-searches.ts';
-import { checkGroupSupport } from '../../../shared/project/resolve/availability-groups.ts';
 import { type FileChoices, NO_CHOICES } from '../../../shared/project/resolve/bind-conflicts.ts';
 import { compareCopies } from '../../../shared/project/resolve/bind-copies.ts';
 import type { BindFiles, Project } from '../../../shared/project/resolve/client.ts';
@@ -26,7 +25,6 @@ import {
   type ReplicationSteps,
   replicationSteps,
 } from '../../../shared/project/resolve/replication.ts';
-import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import { fingerprintsOf } from '../../../shared/shipped/io/fingerprints.ts';
 import type { Call } from '../../command-line/command.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
@@ -70,8 +68,6 @@ export type LoadedStack = Readonly<{
   fileChoices: FileChoices;
   source: ProjectFiles;
   project: Project;
-  /** The cluster's open version gates. */
-  features: ReadonlySet<string>;
   meanings: Meanings;
   builds: readonly ComposeBuild[];
   /** The services that have `build:`, but use a published image. */
@@ -115,7 +111,7 @@ export async function resolveProject(
 ): Promise<LoadedStack> {
   const readServices = () => servicesIn(engine)(stack);
   const specsOf = (all: readonly ServiceJson[]) => all.map(({ Spec }) => withDeclaredMounts(Spec));
-  const [live, features] = await Promise.all([readServices(), clusterFeatures(engine)]);
+  const live = await readServices();
   const specs = specsOf(live);
   // A later deployment builds these services too, because they then run a built image.
   const published = buildsAll
@@ -156,13 +152,12 @@ export async function resolveProject(
   const resolve = async (current: readonly ServiceJson[], built?: ReadonlyMap<string, string>) => {
     const specs = specsOf(current);
     const wanted = await convert(meanings.meaningOf, specs, built);
-    checkGroupSupport(wanted.services, features);
     const stored = current.map(({ Spec }) => Spec);
-    const input = { stack, project, services: wanted.services, live: stored, features };
+    const input = { stack, project, services: wanted.services, live: stored };
     return { specs, wanted, replication: await replicationSteps(engine, input) };
   };
   const loaded: LoadedStack = {
-    ...{ stack, prune, fileChoices, source, project, features, meanings, published, live },
+    ...{ stack, prune, fileChoices, source, project, meanings, published, live },
     ...(await resolve(live)),
     builds: buildsOf(project, stack, source.name),
     isBuilt: false,

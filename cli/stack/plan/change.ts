@@ -50,13 +50,9 @@ export type StackChange = Readonly<{
   stack: string;
   /** Whether the stack has no services yet. */
   isNew: boolean;
-  /** Whether a release converts its volumes itself. Otherwise the client does that first. */
-  hasReleaseConversions: boolean;
-  /** Whether a release stores a verdict. */
-  hasVerdicts: boolean;
   /** The stack's newest release. It is read only for a change that will be deployed. */
   newest: ReleaseJson | undefined;
-  /** The files and variables to store with the release, if the cluster can store them. */
+  /** The files and variables to store with the release. They are captured only for a change that will be deployed. */
   source: StackSourceJson | undefined;
   steps: readonly Step[];
   /** The volumes that become replicated or local before the services change. */
@@ -82,8 +78,8 @@ export type StackChange = Readonly<{
   leftOver: readonly ServiceSpecJson[];
   /** Names of the cluster volumes that the file declares as its own, although another stack has created them. */
   foreignVolumes: readonly string[];
-  /** Names of the cluster volumes that the file declares as its own. Undefined unless the managers check plans. */
-  ownVolumes: readonly string[] | undefined;
+  /** Names of the cluster volumes that the file declares as its own. */
+  ownVolumes: readonly string[];
   builds: readonly ComposeBuild[];
   held: readonly HeldChange[];
   storage: StorageChange;
@@ -102,7 +98,7 @@ export async function stackChange(
   loaded: LoadedStack,
   { hidesVariables = false, rerunsAlone = true } = {},
 ): Promise<StackChange> {
-  const { stack, prune, source, project, features, specs, wanted, replication, isBuilt } = loaded;
+  const { stack, prune, source, project, specs, wanted, replication, isBuilt } = loaded;
   const { meaningOf, held } = loaded.meanings;
   const { storage } = wanted;
   const desired = desiredFiles(wanted, project, bytesIn);
@@ -119,7 +115,7 @@ export async function stackChange(
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const renamed = withFileVersions(wanted, files.names);
-  const after = withLiveSettings(withWantedImages(renamed, wanted.images), specs, features);
+  const after = withLiveSettings(withWantedImages(renamed, wanted.images), specs);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -147,24 +143,18 @@ export async function stackChange(
   );
   const transition = transitionOf(specs, serviceSteps, networkNames, replication.names);
   const ignored = [...reruns.map(({ name }) => name), ...others];
-  const hasSources = features.has('stack-sources');
   const variables =
     hidesVariables && steps.length > 0
       ? [
           ...variableUses(Object.fromEntries(source.inputs.composeFiles), project.variables),
-          ...(specs.length > 0 && hasSources ? await releaseVariables(engine, stack) : []),
+          ...(specs.length > 0 ? await releaseVariables(engine, stack) : []),
         ]
       : undefined;
   return {
     stack,
     isNew: specs.length === 0,
-    hasReleaseConversions: features.has('release-conversions'),
-    hasVerdicts: features.has('release-verdicts'),
     newest: releases[0],
-    source:
-      isBuilt && hasSources
-        ? captureSource(source.inputs, project, { stack, meaningOf })
-        : undefined,
+    source: isBuilt ? captureSource(source.inputs, project, { stack, meaningOf }) : undefined,
     steps: [
       ...files.steps,
       ...shipped.steps,
@@ -225,7 +215,7 @@ export async function stackChange(
       .filter(({ Name }) => after.volumes.some((volume) => volume.Name === Name))
       .filter(({ Labels }) => (Labels[STACK_LABEL] ?? stack) !== stack)
       .map(({ Name }) => Name),
-    ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
+    ownVolumes: after.volumes.map(({ Name }) => Name),
     builds: loaded.builds,
     held,
     storage,

@@ -107,15 +107,15 @@ function withSharedReads(engine: Engine): CheckApi {
   };
 }
 
-/** Returns undefined unless the managers check plans. */
+/** Returns the fields with which the managers check the plan of a deployment. */
 export function planFields(
   { ownVolumes, planInput }: StackChange,
   consent: Consent = {},
   findings: readonly Finding[] = [],
-): PlanFields | undefined {
+): PlanFields {
   const allowDestructive = consent['allow-destructive'] ?? false;
   const kept = { keepData: consent['keep-data'], findings };
-  return ownVolumes && { ownVolumes, allowDestructive, envFiles: planInput.envFiles, ...kept };
+  return { ownVolumes, allowDestructive, envFiles: planInput.envFiles, ...kept };
 }
 
 /** Returns the remedy if a service that has left the files still has a port or a route that a step needs. */

@@ -34,13 +34,12 @@ type Watched = Readonly<{
 type FileChecks = <T>(release: Promise<T>) => Promise<T>;
 
 /**
- * Inspects the tasks that a release is about to replace. Call it before the release starts. With `hasVerdicts`, the verdict of a
+ * Inspects the tasks that a release is about to replace. Call it before the release starts. The verdict of a
  * successful release already reports the volumes that hide changes.
  */
 export async function startFileChecks(
   engine: Engine,
   { before, after }: Transition,
-  hasVerdicts: boolean,
   { signal, detach }: FollowOptions,
 ): Promise<FileChecks> {
   if (detach) return (release) => release;
@@ -65,9 +64,8 @@ export async function startFileChecks(
   const report = async (isDeployed: boolean) => {
     if (signal.aborted) return;
     const later = new TaskSearches(engine);
-    const isReported = isDeployed && hasVerdicts;
     const warnings = watched.map(({ old, ...one }) =>
-      warningsOf(engine, later, { ...one, ...(old && !isReported && { old }) }, isDeployed).catch(
+      warningsOf(engine, later, { ...one, ...(old && !isDeployed && { old }) }, isDeployed).catch(
         (error: unknown) =>
           // A failed release may not have created the service.
           isNotFound(error)

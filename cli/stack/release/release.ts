@@ -23,12 +23,7 @@ export async function release(
 ): Promise<Outcome> {
   const { change } = planned;
   const { stack } = change;
-  const withFileChecks = await startFileChecks(
-    engine,
-    change.planInput.transition,
-    change.hasVerdicts,
-    options,
-  );
+  const withFileChecks = await startFileChecks(engine, change.planInput.transition, options);
   const recorded = await recordRelease(engine, planned, options);
   const following = { ...options, shownWarnings: planned.warnings };
   const ended = recorded && (await withFileChecks(followRelease(engine, recorded, following)));
@@ -58,8 +53,8 @@ async function recordRelease(
     expiresVolumes: options.expiresVolumes,
     allowSharedVolumes,
     prunes: change.prunes,
-    skipped: change.hasVerdicts ? change.skipped : [],
-    conversions: change.hasReleaseConversions ? change.conversions : [],
+    skipped: change.skipped,
+    conversions: change.conversions,
     plan: planFields(change, options.consent, findings),
     loginFor: (image) => engine.loginFor(image),
   });

@@ -1,6 +1,5 @@
 // Asks the leader to replace the content of volumes, and follows the replacement.
 
-import type { VolumeJson } from '../../../shared/docker/api/engine.ts';
 import type {
   VolumeContentJson,
   VolumeReplacementJson,
@@ -8,9 +7,7 @@ import type {
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { isCancellablePhase, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
-import { clusterVolumesIn } from '../../../shared/project/steps/volume-steps.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
-import { requestReason } from '../../../shared/reasons/read.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
@@ -18,7 +15,6 @@ import { interruptible } from '../../follow/io/interruptible.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, progressLogger, reasonPrinter, warn } from '../../output/io/output.ts';
 import {
-  conversionLines,
   isSelected,
   replacementLines,
   revertCommand,
@@ -37,42 +33,6 @@ export async function replaceContent(
 ): Promise<void> {
   const ended = await runReplacement(engine, Volumes, 'cancel or undo');
   for (const line of replacementLines(ended, Volumes, describe)) printLine(printable(line));
-  if (ended.Problem !== '') throw new Error(ended.Problem);
-}
-
-/** Converts volumes between the local and the replicated kind, and prints the result. An interrupted command can have begun that. */
-export async function convertVolumes(
-  engine: Engine,
-  wanted: readonly VolumeContentJson[],
-): Promise<void> {
-  if (wanted.length === 0) return;
-  for (const { Volume } of wanted) printLine(printable(`Converting volume ${Volume}`));
-  const names = wanted.map(({ Volume }) => Volume);
-  const ended: VolumeReplacementJson[] = [];
-  for (const { ID, Phase, Volumes } of await engine.get<VolumeReplacementJson[]>(PATH))
-    if (isOpenPhase(Phase) && Volumes.some(({ Volume }) => names.includes(Volume)))
-      ended.push(await awaitReplacement(engine, ID, wanted, 'cancel'));
-  const present = await engine.get<{ Volumes: VolumeJson[] }>('/volumes');
-  const replicated = clusterVolumesIn(present.Volumes).map(({ Name }) => Name);
-  const isLeft = ({ Volume, ConvertTo }: VolumeContentJson) =>
-    replicated.includes(Volume) !== (ConvertTo === 'replicated');
-  const [left, done] = [wanted.filter(isLeft), wanted.filter((one) => !isLeft(one))];
-  for (const line of ended.flatMap((one) => conversionLines(one, done))) printLine(printable(line));
-  if (left.length === 0) return;
-  try {
-    await convertTogether(engine, left);
-  } catch (error) {
-    if (left.length === 1 || requestReason(error)?.code !== 'members-together') throw error;
-    for (const one of left) await convertTogether(engine, [one]);
-  }
-}
-
-async function convertTogether(
-  engine: Engine,
-  volumes: readonly VolumeContentJson[],
-): Promise<void> {
-  const ended = await runReplacement(engine, volumes, 'cancel');
-  for (const line of conversionLines(ended, volumes)) printLine(printable(line));
   if (ended.Problem !== '') throw new Error(ended.Problem);
 }
 

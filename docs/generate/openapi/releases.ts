@@ -12,11 +12,9 @@ const COMMON = {
     'Updates services even if that leaves them with too few ready replicas.',
   ),
   'AllowDestructive?': boolean(
-    'If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.',
+    'If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused.',
   ),
-  'KeepData?': boolean(
-    'Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.',
-  ),
+  'KeepData?': boolean('Copies written data to the volume or host path that takes its path.'),
 };
 const ALLOW_SHARED_VOLUMES = boolean(
   'Lets a service start to write a volume or a host path that another stack writes.',
@@ -77,7 +75,7 @@ const DEPLOYMENT = object({
   ),
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
   'ExpiresVolumes?': boolean(
-    "With `ExpiresInMs`, the expiry also deletes the stack's own volumes. Send it only if the cluster has the feature `data-deletion`.",
+    "With `ExpiresInMs`, the expiry also deletes the stack's own volumes.",
   ),
   ...COMMON,
 });

@@ -225,7 +225,7 @@ export class AccessControl {
         }
       }
       const user = findUser(store, name);
-      return await this.#write(user, bindActions(store, user, account), signal);
+      return await this.#write(user, bindActions(user, account), signal);
     }, signal);
   }
 

@@ -10,7 +10,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isId, newId } from '../../../shared/ids.ts';
 import { newJoinSecret, sameSecret } from '../../../shared/pki/join-token.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
-import { createAction, removeAction, requireAction } from '../../store/tables.ts';
+import { createAction, removeAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { callerBy, identityOf, isExpired } from './callers.ts';
 import type { AccessDeps } from './deps.ts';
@@ -64,7 +64,7 @@ export async function createCredential(
     expiresAtMs: ttlMs === 0 ? 0 : clock.now() + ttlMs,
   });
   const actions = [...evictCredentials(deps, user, kind), createAction('credential', credential)];
-  await deps.writer.write([requireAction('users'), ...actions], signal);
+  await deps.writer.write(actions, signal);
   return { id: credential.id, secret, expiresAtMs: credential.expiresAtMs, identity: undefined };
 }
 
@@ -76,7 +76,6 @@ export function createSession(deps: AccessDeps, user: User) {
   const expiresAtMs = deps.clock.now() + SESSION_TTL_MS;
   const { credential, secret } = newCredential(deps, user, { kind: 'session', expiresAtMs });
   const actions: StoreAction[] = [
-    requireAction('users'),
     ...evictCredentials(deps, user, 'session'),
     createAction('credential', credential),
   ];
@@ -118,7 +117,7 @@ export async function removeCredential(
   signal?: AbortSignal,
 ): Promise<Credential> {
   const found = findToken(store, reference);
-  await writer.write([requireAction('users'), removeAction('credential', found.id)], signal);
+  await writer.write([removeAction('credential', found.id)], signal);
   return found;
 }
 

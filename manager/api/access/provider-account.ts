@@ -2,7 +2,6 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { ProviderAccount, User } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -30,13 +29,8 @@ export function userOfAccount(
   );
 }
 
-/**
- * Returns the actions that bind an unbound user to the OpenID Connect account. Returns no actions if an older manager
- * would drop the binding. The Raft entry does not list account binding as a required feature, so that a sign-in never
- * prevents a downgrade.
- */
-export function bindActions(view: ReadView, user: User, account: ProviderAccount): StoreAction[] {
+/** Returns the actions that bind an unbound user to the OpenID Connect account. */
+export function bindActions(user: User, account: ProviderAccount): StoreAction[] {
   if (user.providerAccount !== undefined) return [];
-  if (blockingNode(view.all('node'), 'provider-accounts') !== undefined) return [];
   return [updateAction('user', { ...user, providerAccount: account })];
 }

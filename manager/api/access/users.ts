@@ -4,8 +4,7 @@ import type { CreateUserRequest, UpdateUserRequest } from '../../../shared/gen/s
 import { type AccessLimit, type User, UserSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
-import { checkFeature } from '../../model/version-gates.ts';
-import { createAction, removeAction, requireAction, updateAction } from '../../store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { AccessDeps } from './deps.ts';
 
@@ -25,7 +24,6 @@ export async function createUser(
   const spec = checkedSpec(given);
   checkName(spec.name);
   if (password !== '') checkPassword(password);
-  checkFeature(store, 'users');
   if (store.count('user') >= MAX_USERS) {
     throw precondition(
       `the cluster has reached the limit of ${MAX_USERS} users: remove unused users`,
@@ -34,11 +32,9 @@ export async function createUser(
   if (store.byName('user', spec.name) !== undefined) throw alreadyExists(spec.name);
   const passwordHash = password === '' ? '' : await secrets.hashPassword(password);
   const user: User = { id: newId(random), meta: undefined, spec, passwordHash };
-  await writer
-    .write([requireAction('users'), createAction('user', user)], signal)
-    .catch((error: unknown) => {
-      throw isShoalError(error, 'already-exists') ? alreadyExists(spec.name) : error;
-    });
+  await writer.write([createAction('user', user)], signal).catch((error: unknown) => {
+    throw isShoalError(error, 'already-exists') ? alreadyExists(spec.name) : error;
+  });
   return redactUser(store.get('user', user.id) ?? user);
 }
 
@@ -68,7 +64,6 @@ export async function updateUser(
     password === undefined && !unbind ? [] : credentialsOf(store, stored.id, ['session', 'link']);
   await writer.write(
     [
-      requireAction('users'),
       updateAction('user', { ...stored, spec, passwordHash, providerAccount }),
       ...ended.map(({ id }) => removeAction('credential', id)),
     ],
@@ -87,7 +82,6 @@ export async function removeUser(
   const owned = credentialsOf(store, id, ['token', 'session', 'link']);
   await writer.write(
     [
-      requireAction('users'),
       ...owned.map((credential) => removeAction('credential', credential.id)),
       removeAction('user', id),
     ],

@@ -8,8 +8,7 @@ import type {
   RemoveRequest,
   UpdateRequest,
 } from '../../../shared/gen/shoal/v1/control.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
-import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { usableFeatures } from '../../../shared/version-gates/support.ts';
 import { invalid } from '../../model/errors.ts';
 import { find } from '../../model/find.ts';
 import type { DraftStore } from '../../store/draft-store.ts';
@@ -62,7 +61,5 @@ export async function checkChanges(
       errors.push({ index, message: error.message });
     }
   }
-  // A node that has just joined has not reported its features yet, and is not a reason to do without them.
-  const nodes = draft.all('node').filter(({ description }) => description !== undefined);
-  return { errors, features: FEATURES.filter((each) => blockingNode(nodes, each) === undefined) };
+  return { errors, features: usableFeatures(draft.all('node')) };
 }

@@ -82,11 +82,8 @@ export async function updateFile(
   }
   checkLabels('labels', given.labels);
   checkSettings(kind, { ...given, data: spec.data });
-  // Check the version gates only for configs, because a label can turn a config into an event sink. The labels of a
-  // secret enable no feature.
-  const required =
-    kind === 'config' ? checkVersionGates(store, kind, { ...given, data: spec.data }, spec) : [];
   const updated = { ...stored, spec: { ...spec, labels: given.labels } };
+  const required = checkVersionGates(store, kind, updated.spec, spec);
   await writer.write([...required, updateAction(kind, updated)], signal);
   return stored.id;
 }

@@ -94,10 +94,10 @@ export class Learner {
     return { ...this.#model.toStored(), basis: this.#basis, startMs: this.#startMs };
   }
 
-  status(nowMs: number, isSupported: boolean): ForecastStatus {
+  status(nowMs: number): ForecastStatus {
     const { metrics } = this.#settings.rules;
     const isLatencyOnly = metrics.every(({ kind }) => kind?.$case === 'latency');
-    return statusOf(this.#model, this.#startMs, nowMs, { isSupported, isLatencyOnly });
+    return statusOf(this.#model, this.#startMs, nowMs, { isLatencyOnly });
   }
 
   get #leadMs(): number {

@@ -12,10 +12,10 @@ export function statusOf(
   model: Model,
   startMs: number | undefined,
   nowMs: number,
-  { isSupported, isLatencyOnly }: Readonly<{ isSupported: boolean; isLatencyOnly: boolean }>,
+  { isLatencyOnly }: Readonly<{ isLatencyOnly: boolean }>,
 ): ForecastStatus {
   const { observedMs, level, deviation, peak } = model;
-  const isActive = isSupported && observedMs >= TRAINING_MS;
+  const isActive = observedMs >= TRAINING_MS;
   const headroom = isActive ? model.headroom : 0;
   // A rise that recurs every hour also recurs every day and every week.
   const expected = model
@@ -38,9 +38,7 @@ export function statusOf(
         ...expected.map((rise) => describeRise(rise, formatDateTime(rise.atMs, nowMs))),
       ]
     : [
-        isSupported
-          ? `learning: observed the load for ${minutes(observedMs)} of ${minutes(TRAINING_MS)} minutes`
-          : 'not used until all managers are upgraded',
+        `learning: observed the load for ${minutes(observedMs)} of ${minutes(TRAINING_MS)} minutes`,
         ...(isLatencyOnly
           ? [
               'the load is observed only after a missed latency target has shown what one task can handle',

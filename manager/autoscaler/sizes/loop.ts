@@ -2,7 +2,6 @@ import type { ServiceMemory } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { SampleBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import { memoryBytesOf } from '../../../shared/model/node/size.ts';
 import { hasRunFor, SETTLING_MS } from '../../../shared/model/service/settling.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps, LoopBody, Round, Unit } from '../../model/loop/loop.ts';
 import type { Account } from '../../scheduling/scheduler/account.ts';
 import { settledSizeOf } from '../../scheduling/scheduler/sizes.ts';
@@ -33,7 +32,6 @@ export class SizeLoop implements LoopBody {
   /** The services to evaluate, each with the current use of its largest tasks. */
   #due = new Map<string, Current>();
   #writing = new Map<string, Current>();
-  #isSupported: boolean | undefined;
   #startedAtMs = 0;
   #nextRoundMs = 0;
   #wake: () => void = () => undefined;
@@ -90,7 +88,6 @@ export class SizeLoop implements LoopBody {
 
   onCommit({ changes }: ChangeBatch): boolean {
     for (const { table, action, object } of changes) {
-      if (table === 'node') this.#isSupported = undefined;
       if (table !== 'service' || action !== 'remove') continue;
       this.#reports.delete(object.id);
       this.#reviewedAtMs.delete(object.id);
@@ -105,13 +102,12 @@ export class SizeLoop implements LoopBody {
     if (monotonicMs < this.#nextRoundMs)
       return { units: [], wakeInMs: this.#nextRoundMs - monotonicMs };
     this.#nextRoundMs = monotonicMs + PERIOD_MS;
-    this.#isSupported ??= blockingNode(store.all('node'), 'task-sizes') === undefined;
     this.#writing = new Map(this.#due.entries().take(BATCH_SIZE));
     const units: Unit[] = [];
     for (const [serviceId, current] of this.#writing) {
       this.#due.delete(serviceId);
       const service = store.get('service', serviceId);
-      if (service === undefined || !this.#isSupported) continue;
+      if (service === undefined) continue;
       this.#reviewedAtMs.set(serviceId, monotonicMs);
       const isComplete = monotonicMs - this.#startedAtMs >= ALL_REPORTED_MS;
       const evidence = {

@@ -6,8 +6,7 @@ import type { RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { type LoopBody, type Round, runLeaderLoop } from '../../model/loop/loop.ts';
-import { acmeSettingsOf, CERTIFICATES_FEATURE } from '../../model/routes/certificates.ts';
-import { requireAction } from '../../store/tables.ts';
+import { acmeSettingsOf } from '../../model/routes/certificates.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import { Accounts } from './account.ts';
 import { ChallengeTargets } from './challenge-target.ts';
@@ -97,7 +96,7 @@ class CertificateLoop implements LoopBody {
     const lookupInMs = this.#targets.dueAtMs - clock.monotonicMs();
     const wakeInMs = Math.min((wakeAtMs ?? Infinity) - nowMs, lookupInMs);
     return {
-      units: actions.map((action) => [requireAction(CERTIFICATES_FEATURE), action]),
+      units: actions.map((action) => [action]),
       wakeInMs: wakeInMs === Infinity ? undefined : Math.min(MAX_SLEEP_MS, wakeInMs),
     };
   }

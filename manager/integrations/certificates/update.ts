@@ -1,7 +1,6 @@
 import { retryConflicts } from '../../../shared/async/retry-conflicts.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
-import { CERTIFICATES_FEATURE } from '../../model/routes/certificates.ts';
-import { requireAction, updateAction } from '../../store/tables.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { Tables } from '../../store/types.ts';
 
 const MAX_TRIES = 10;
@@ -23,10 +22,7 @@ export async function updateStored<K extends 'certificate' | 'issuer'>(
       if (stored === undefined) return;
       const changed = change(stored);
       if (changed === stored) return;
-      await writer.write(
-        [requireAction(CERTIFICATES_FEATURE), updateAction(table, changed)],
-        signal,
-      );
+      await writer.write([updateAction(table, changed)], signal);
     },
     { attempts: MAX_TRIES },
   );

@@ -26,7 +26,6 @@ import {
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { hostAddressesOf, LOOPBACK_ADDRESS } from '../../../shared/model/network/port-address.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
 import {
   bodyOf,
   checkResponse,
@@ -158,8 +157,7 @@ function portPlan(
 ): Plan | undefined {
   const node = view.get('node', task.nodeId);
   const containerId = task.status?.container?.containerId;
-  if (!node || !containerId || !supports(node.description?.features, 'site-visits'))
-    return undefined;
+  if (!node || !containerId) return undefined;
   const url = URL.parse(
     `http://${joinHostPort(publicAddress(view, node, port), port.publishedPort)}${path}`,
   );
@@ -194,11 +192,7 @@ function proxiesOf(view: ReadView): Node[] {
   const isProxy = proxyNodeFilter(view);
   const nodes = new Set([...view.byKey('node', 'raft', 'member'), ...view.all('node')]);
   return [...nodes].filter(
-    (node) =>
-      takesTraffic(node) &&
-      isProxy(node) &&
-      !node.description?.proxyProblem &&
-      supports(node.description?.features, 'route-probes'),
+    (node) => takesTraffic(node) && isProxy(node) && !node.description?.proxyProblem,
   );
 }
 

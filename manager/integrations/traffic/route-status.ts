@@ -12,14 +12,12 @@ import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
-import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { displayName } from '../../model/find.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
 import { certificateStatus } from '../../model/routes/certificates.ts';
 import { internalRouteObstacle } from '../../model/routes/internal-routes.ts';
 import { portProblemOf } from '../../model/routes/route-readiness.ts';
-import { proxyGates, proxyNodeFilter } from '../../model/routes/routes.ts';
+import { proxyNodeFilter } from '../../model/routes/routes.ts';
 import { canarySplitOf } from '../../model/services/canary.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { ANY_ROUTE, INTERNAL_ROUTE } from '../../store/route-keys.ts';
@@ -70,17 +68,10 @@ export function proxyCheck(view: ReadView, traffic: Traffic): (node: Node) => st
   if (view.countByKey('service', 'route', ANY_ROUTE) === 0) return () => undefined;
   const constraints = parseConstraints(ingressSettingsOf(view.cluster()?.spec).constraints);
   const isOnAllNodes = view.countByKey('service', 'route', INTERNAL_ROUTE) > 0;
-  const gates = proxyGates(view);
   return (node) => {
-    const { features, proxyProblem, haproxyProblem } = node.description ?? {};
-    if (
-      !supports(features, 'http-routes') ||
-      !(isOnAllNodes || meetsConstraints(constraints, node))
-    )
+    if (node.description === undefined || !(isOnAllNodes || meetsConstraints(constraints, node)))
       return undefined;
-    const missing = gates.find((gate) => !supports(features, gate));
-    if (missing)
-      return `the node serves no routes, because a route has an option that requires Shoal ${VERSION_GATES[missing].since}: upgrade the node`;
+    const { proxyProblem, haproxyProblem } = node.description;
     if (!takesTraffic(node)) return 'the node is down';
     const silence = traffic.isSilent(node.id)
       ? 'the proxy has not reported in the last 10 s'

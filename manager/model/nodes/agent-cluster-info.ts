@@ -108,12 +108,7 @@ export function affectsAgentClusterInfo(batch: ChangeBatch): boolean {
     if (change.action !== 'update') return true; // The node count affects the heartbeat period.
     const { object, previous } = change;
     if (!sameValue(object.managerStatus, previous?.managerStatus)) return true;
-    if (isUnreachable(object) !== isUnreachable(previous)) return true;
-    // The session timing depends on the features of the managers.
-    const features = object.description?.features;
-    return (
-      object.managerStatus !== undefined && !sameValue(features, previous?.description?.features)
-    );
+    return isUnreachable(object) !== isUnreachable(previous);
   });
 }
 

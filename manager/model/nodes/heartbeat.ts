@@ -1,5 +1,4 @@
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**
@@ -33,20 +32,16 @@ export type SessionTiming = Readonly<{
  */
 export function sessionTiming(view: ReadView, managers: readonly Node[]): SessionTiming {
   const nodes = view.count('node');
-  // An older leader would mark nodes as down that follow the slower timing. A manager that is joining has no description
-  // yet, and must not switch the timing back and forth.
-  const described = managers.filter(({ description }) => description !== undefined);
-  const isPaced = blockingNode(described, 'paced-sessions') === undefined;
   const configuredMs = (view.cluster()?.spec?.dispatcherHeartbeatNs ?? 0) / 1e6;
   const baseMs = configuredMs > 0 ? configuredMs : DEFAULT_HEARTBEAT_MS;
   const perSecond = BEATS_PER_SECOND * Math.max(1, managers.length);
   const neededMs = Math.max(
     (nodes / perSecond) * 1_000,
-    isPaced && nodes > LARGE_CLUSTER_NODES ? Math.min(nodes, LARGE_CLUSTER_MAX_MS) : 0,
+    nodes > LARGE_CLUSTER_NODES ? Math.min(nodes, LARGE_CLUSTER_MAX_MS) : 0,
   );
   const spreadMs = Math.min(MAX_SPREAD_MS, SPREAD_PER_NODE_MS * 2 ** Math.ceil(Math.log2(nodes)));
   return {
     heartbeatPeriodMs: neededMs <= baseMs ? baseMs : Math.ceil(neededMs / STEP_MS) * STEP_MS,
-    reconnectSpreadMs: isPaced && nodes > SMALL_CLUSTER_NODES ? spreadMs : 0,
+    reconnectSpreadMs: nodes > SMALL_CLUSTER_NODES ? spreadMs : 0,
   };
 }

@@ -7,7 +7,7 @@ import type {
 import { type Cluster, type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { type Phase, type PlanState, phaseOf, recordIn } from '../../../shared/maintenance/plan.ts';
-import { requireAction, updateAction } from '../../store/tables.ts';
+import { updateAction } from '../../store/tables.ts';
 
 /** Returns the actions of one transaction. It fails if the plan or one of the nodes has changed meanwhile. */
 export function maintenanceActions(
@@ -16,7 +16,6 @@ export function maintenanceActions(
   nodes: readonly Node[] = [],
 ): StoreAction[] {
   return [
-    requireAction('maintenance'),
     updateAction('cluster', { ...cluster, maintenance: { ...cluster.maintenance, ...change } }),
     ...nodes.map((node) => updateAction('node', node)),
   ];

@@ -8,7 +8,6 @@ import type { RouteCertificate } from '../../../shared/gen/shoal/v1/objects.ts';
 import { shortHash } from '../../../shared/text/short-hash.ts';
 import type { ReadView } from '../../store/types.ts';
 
-export const CERTIFICATES_FEATURE = 'route-certificates';
 /** The id of the ingress CA in the issuer table. */
 export const INGRESS_CA_ID = 'cluster';
 

@@ -5,12 +5,9 @@ import { MovePhase, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { estimatedLoadMs, parseHtpasswd } from '../../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import { isInternal } from '../../../shared/model/http/internal-routes.ts';
-import { ROUTE_GATES, type RouteGate } from '../../../shared/model/http/route-options.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
-import { gateKey } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { canarySplitOf } from '../services/canary.ts';
 import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
@@ -24,26 +21,14 @@ type Hashes = Record<string, string>;
 
 const parsedSecrets = new WeakMap<Uint8Array, Hashes>();
 
-/**
- * Returns the features that a node needs to run a proxy. An older proxy would ignore the options that it lacks, and
- * leaving out only their routes would let a route with a shorter path serve their requests.
- */
-export function proxyGates(view: ReadView): RouteGate[] {
-  return ROUTE_GATES.filter(
-    (gate) => gate === 'http-routes' || view.countByKey('service', 'route', gateKey(gate)) > 0,
-  );
-}
-
 /** Returns a function that reports whether a node serves the routes with host names. All nodes serve the internal routes. */
 export function proxyNodeFilter(
   view: ReadView,
   cluster: ClusterSpec | undefined = view.cluster()?.spec,
 ): (node: Node) => boolean {
   const constraints = parseConstraints(ingressSettingsOf(cluster).constraints);
-  const gates = proxyGates(view);
-  return (node) =>
-    gates.every((gate) => supports(node.description?.features, gate)) &&
-    meetsConstraints(constraints, node);
+  // A node without a description has never connected.
+  return (node) => node.description !== undefined && meetsConstraints(constraints, node);
 }
 
 /** Returns the assignment item `routes/SERVICE`, or undefined if the service has no routes. */

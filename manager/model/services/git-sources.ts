@@ -6,21 +6,18 @@ import { ShoalError } from '../../../shared/errors.ts';
 import type { GitCommit, GitSource, Release } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { attemptOf } from '../../../shared/git/caller.ts';
-import { removeAction, requireAction, updateAction } from '../../store/tables.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { precondition } from '../errors.ts';
-
-/** The action that starts every Raft entry with a followed branch. */
-export const REQUIRE_GIT: StoreAction = requireAction('git-sources');
 
 export const commitState = ({ state }: GitCommit) => state as CommitState;
 
 export function sourceActions(source: GitSource): StoreAction[] {
-  return [REQUIRE_GIT, updateAction('gitSource', source)];
+  return [updateAction('gitSource', source)];
 }
 
 export function unfollowActions(view: ReadView, stack: string): StoreAction[] {
-  return view.get('gitSource', stack) ? [REQUIRE_GIT, removeAction('gitSource', stack)] : [];
+  return view.get('gitSource', stack) ? [removeAction('gitSource', stack)] : [];
 }
 
 /** Returns the source whose current attempt has this id. Throws ShoalError `unauthenticated` if the attempt was revoked. */

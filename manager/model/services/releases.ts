@@ -1,13 +1,10 @@
 import type { ReleaseKind, ReleaseState } from '../../../shared/docker/api/release.ts';
 import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { requireAction, updateAction } from '../../store/tables.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 
 const RUNNING_STATES: readonly ReleaseState[] = ['deploying', 'paused'];
-
-/** The action that starts every Raft entry with a release. */
-export const REQUIRE_RELEASES: StoreAction = requireAction('stack-releases');
 
 export const stateOf = ({ state }: Release) => state as ReleaseState;
 export const kindOf = ({ kind }: Release) => kind as ReleaseKind;
@@ -37,10 +34,7 @@ export function runningReleases(view: ReadView): Release[] {
  */
 export function interruptReleases(view: ReadView): StoreAction[] {
   const message = 'the cluster was restored from a backup that was taken during this release';
-  return runningReleases(view).flatMap((release) => [
-    REQUIRE_RELEASES,
-    stateAction(release, 'failed', message),
-  ]);
+  return runningReleases(view).flatMap((release) => [stateAction(release, 'failed', message)]);
 }
 
 /** Returns the dependencies of a deployment, or of the deployment to which a rollback has returned. */

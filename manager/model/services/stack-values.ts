@@ -5,7 +5,7 @@ import { Secret } from '../../../shared/gen/shoal/v1/objects.ts';
 import { StackValues } from '../../../shared/gen/shoal/v1/releases.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { STACK_VALUES_LABEL } from '../../../shared/labels/names.ts';
-import { createAction, removeAction, requireAction, updateAction } from '../../store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { invalid, precondition } from '../errors.ts';
 import { MAX_DATA_BYTES } from '../file-size-limits.ts';
@@ -58,7 +58,6 @@ export function valuesActions(
   const labels = { [STACK_VALUES_LABEL]: stack };
   const secret = Secret.fromPartial({ id, spec: { name, labels, data } });
   return [
-    requireAction('stack-values'),
     stored
       ? updateAction('secret', { ...stored, spec: secret.spec })
       : createAction('secret', secret),

@@ -6,8 +6,8 @@ import type {
   VolumeReplacement,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { involvesReplication, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
-import { requireAction, updateAction } from '../../store/tables.ts';
+import { isOpenPhase } from '../../../shared/model/volume/replacement.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** `shoal volume revert` needs the finished replacement of its volumes. */
@@ -60,11 +60,7 @@ export function replacementActions(
   ];
   const forgotten = all.filter(({ phase }) => !isOpenPhase(phase)).slice(0, -MAX_FINISHED);
   const volumeReplacements = all.filter((one) => !forgotten.includes(one));
-  return [
-    requireAction('volume-replacement'),
-    ...(changed.some(involvesReplication) ? [requireAction('volume-conversion')] : []),
-    updateAction('cluster', { ...cluster, volumeReplacements }),
-  ];
+  return [updateAction('cluster', { ...cluster, volumeReplacements })];
 }
 
 export function failedReplacement(one: VolumeReplacement, problem: string): VolumeReplacement {

@@ -15,7 +15,6 @@ import {
 } from '../../../shared/topics/keys.ts';
 import { ShortIds } from '../../../shared/topics/short-ids.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
 import {
   endpointOf,
   hostOf,
@@ -175,10 +174,8 @@ export class AssignmentIndex implements TopicContent {
     return this.#sharesHosts ? [HOSTS_TOPIC, ...topics] : topics;
   }
 
-  /** `features` are those of the node's session, which can be fewer than the stored ones after a downgrade. */
-  proxyTopicOf(nodeId: string, features?: readonly string[]): string | undefined {
-    const isSupported = !features || this.#proxy.gates.every((gate) => supports(features, gate));
-    return isSupported ? this.#proxy.topicOf(nodeId) : undefined;
+  proxyTopicOf(nodeId: string): string | undefined {
+    return this.#proxy.topicOf(nodeId);
   }
 
   /** Returns the nodes that follow a topic, or undefined if all nodes do. */

@@ -22,7 +22,7 @@ import type { Random } from '../../../shared/random.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
+import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import {
   type AgentClusterInfo,
   affectsAgentClusterInfo,
@@ -33,6 +33,7 @@ import {
 import { MISSED_HEARTBEATS } from '../../model/nodes/heartbeat.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { unknownNode } from '../../model/nodes/unknown-node.ts';
+import { unsupportedFeatureInUse } from '../../model/version-gates.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ChangeBatch, WatchableStore } from '../../store/types.ts';
 import { Admission } from './admission.ts';
@@ -305,18 +306,12 @@ export class Dispatcher {
     }
   }
 
-  /**
-   * Returns why a node is too old for this cluster. An older agent would send the traffic of a mesh in clear text, or use
-   * other addresses than its peers.
-   */
-  #versionProblem(nodeId: string, features: readonly string[] | undefined): string | undefined {
-    const { store } = this.#deps;
-    const usesMesh = store.cluster()?.spec?.mesh || store.get('node', nodeId)?.mesh !== undefined;
-    if (store.cluster()?.spec?.addressRanges && !supports(features, 'address-ranges'))
-      return 'this cluster has its own address ranges, which require Shoal 0.4.0: upgrade this node, and join it again';
-    return usesMesh && !supports(features, 'mesh')
-      ? 'this cluster uses the encrypted mesh, which requires Shoal 0.3.0: upgrade this node'
-      : undefined;
+  /** Returns why a node cannot connect, if it lacks a feature that is in use and that all nodes must support. */
+  #versionProblem(features: readonly string[] = []): string | undefined {
+    const feature = unsupportedFeatureInUse(this.#deps.store, features, 'worker');
+    if (feature === undefined) return undefined;
+    const { title, since } = VERSION_GATES[feature];
+    return `this cluster uses ${title}, for which Shoal ${since} is required: upgrade this node`;
   }
 
   #received(session: DispatcherSession, message: NonNullable<AgentMessage['message']>): void {
@@ -328,7 +323,7 @@ export class Dispatcher {
     }
     switch (message.$case) {
       case 'hello': {
-        const why = this.#versionProblem(session.nodeId, message.value.description?.features);
+        const why = this.#versionProblem(message.value.description?.features);
         if (why !== undefined) {
           session.close(new ShoalError('failed-precondition', why));
           return;
@@ -400,9 +395,7 @@ export class Dispatcher {
     if (isDown(store.get('node', nodeId))) await within(clock, UP_TIMEOUT_MS, session.up);
     await this.#admission.admit(session);
     if (session.isClosed) return;
-    session.feed((topics) =>
-      this.#fanOut.openOutbox(nodeId, topics, session.hello?.description?.features),
-    );
+    session.feed((topics) => this.#fanOut.openOutbox(nodeId, topics));
   }
 
   // ---- Session supervision: apply commits to all sessions and close those that must end ----

@@ -76,17 +76,16 @@ export class FanOut {
   }
 
   /**
-   * Creates the outbox of a session. `hello` is undefined if the agent does not support frames. `features` are
-   * those of the agent's hello. After a downgrade, the store still has the features of the newer version.
+   * Creates the outbox of a session. `hello` is undefined if the agent does not support frames.
    */
-  openOutbox(nodeId: string, hello: TopicsHello | undefined, features?: readonly string[]): Outbox {
+  openOutbox(nodeId: string, hello: TopicsHello | undefined): Outbox {
     const { store, drains, limits } = this.#deps;
     const [index, resumePoints] = [this.#index, this.#resumePoints];
     const source: ItemSource = {
       keys: () => index.ownKeysOf(nodeId),
       encodedChange: (key) => index.encodedChange(nodeId, key),
       followedTopics: () => index.topicsOf(nodeId),
-      proxyTopic: () => index.proxyTopicOf(nodeId, features),
+      proxyTopic: () => index.proxyTopicOf(nodeId),
       revision: () => store.index,
       resumeToken: () => resumePoints.token,
       isTokenAging: (revision) => resumePoints.isAging(revision),

@@ -3,18 +3,11 @@ import type { Node, RouteCertificate } from '../../../shared/gen/shoal/v1/object
 import { sameValue } from '../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import { isPublic } from '../../../shared/model/http/internal-routes.ts';
-import type { RouteGate } from '../../../shared/model/http/route-options.ts';
 import { INTERNAL_PROXY_KEY, keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
 import type { Item } from '../../model/nodes/items.ts';
 import { hostCertificateOf, httpChallengeOf } from '../../model/routes/certificates.ts';
 import { enforcesMesh } from '../../model/routes/internal-routes.ts';
-import {
-  internalRoutesOf,
-  proxyGates,
-  proxyNodeFilter,
-  serviceRoutesOf,
-} from '../../model/routes/routes.ts';
+import { internalRoutesOf, proxyNodeFilter, serviceRoutesOf } from '../../model/routes/routes.ts';
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
 import { INTERNAL_PROXY_TOPIC, PROXY_TOPIC } from './topics.ts';
 
@@ -50,7 +43,6 @@ export class ProxyItems {
   readonly #internal = new ProxyTopic(INTERNAL_PROXY_TOPIC);
   /** A node follows the first topic that accepts it. */
   readonly #topics = [this.#public, this.#internal];
-  #gates: readonly RouteGate[] = [];
 
   constructor(view: ReadView, sink: ProxySink) {
     this.#view = view;
@@ -73,19 +65,11 @@ export class ProxyItems {
     return this.#public.items.get(key) ?? this.#internal.items.get(key);
   }
 
-  /** The features that a node needs to receive the items. */
-  get gates(): readonly RouteGate[] {
-    return this.#gates;
-  }
-
   apply({ changes }: ChangeBatch): void {
     const services = new Set<string>();
     for (const change of changes) this.#applyOne(change, services);
     for (const id of services) this.#serviceChanged(id);
-    if (
-      this.#topics.some((topic) => topic.services.size > 0 !== (topic.accepts !== undefined)) ||
-      (services.size > 0 && !sameValue(this.#gates, proxyGates(this.#view)))
-    ) {
+    if (this.#topics.some((topic) => topic.services.size > 0 !== (topic.accepts !== undefined))) {
       this.#settingsChanged();
     }
   }
@@ -147,14 +131,11 @@ export class ProxyItems {
     if (is) this.#put(keyOf.challenge(is.token), { $case: 'challenge', value: is });
   }
 
-  /** Handles a change of the settings or the gates, and a topic's first service and the removal of its last one. */
+  /** Handles a change of the settings, and a topic's first service and the removal of its last one. */
   #settingsChanged(): void {
-    const gates = proxyGates(this.#view);
-    const isCapable = ({ description }: Node) =>
-      gates.every((gate) => supports(description?.features, gate));
-    this.#gates = gates;
+    const hasConnected = ({ description }: Node) => description !== undefined;
     this.#public.accepts = this.#public.services.size > 0 ? proxyNodeFilter(this.#view) : undefined;
-    this.#internal.accepts = this.#internal.services.size > 0 ? isCapable : undefined;
+    this.#internal.accepts = this.#internal.services.size > 0 ? hasConnected : undefined;
     const value = ingressSettingsOf(this.#view.cluster()?.spec);
     const { accessLog, accessLogDriver, accessLogOptions } = value;
     const portless = HttpIngressSettings.create({ accessLog, accessLogDriver, accessLogOptions });

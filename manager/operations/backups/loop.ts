@@ -8,7 +8,6 @@ import {
   BackupStatus,
   type Cluster,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { secretData } from '../../model/secret-data.ts';
@@ -82,16 +81,6 @@ export async function runWhenDue(
   }
 }
 
-/** Reports whether all managers keep the status fields `attempt`, `shrunk`, `images` and `volumes.warnings`. */
-export function storesGuards({ store }: Pick<StatusDeps, 'store'>): boolean {
-  return blockingNode(store.all('node'), 'backup-guards') === undefined;
-}
-
-/** Reports whether all managers keep the status fields `targetSinceMs`, `unremoved` and `prune`. */
-export function identifiesTargets({ store }: Pick<StatusDeps, 'store'>): boolean {
-  return blockingNode(store.all('node'), 'backup-targets') === undefined;
-}
-
 export function passphraseOf({ store }: Pick<StatusDeps, 'store'>, name: string): string {
   const data = secretData(store, name);
   if (data === undefined) throw new ShoalError('not-found', `secret ${name} not found`);
@@ -112,21 +101,14 @@ export async function updateStatus(
     async () => {
       const cluster = store.cluster();
       if (cluster === undefined) return;
-      const { volumes, ...status } = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
-      // Older managers can rejoin once the schedule has no volumes, and would drop the field.
+      const status = outcome(cluster.backupStatus ?? BackupStatus.fromPartial({}));
+      // The schedule can have changed while the backup ran.
       const schedule = cluster.spec?.backupSchedule;
       const backupStatus = {
         ...status,
-        volumes: schedule?.volumes &&
-          volumes && { ...volumes, warnings: storesGuards(deps) ? volumes.warnings : [] },
+        volumes: schedule?.volumes && status.volumes,
         verification: schedule?.verifySchedule ? status.verification : undefined,
-        images: schedule?.target && storesGuards(deps) ? status.images : undefined,
-        shrunk: schedule?.target && storesGuards(deps) ? status.shrunk : [],
-        lastOfVolumes:
-          schedule?.target && !blockingNode(store.all('node'), 'backup-selection')
-            ? status.lastOfVolumes
-            : [],
-        ...(!identifiesTargets(deps) && { targetSinceMs: undefined, unremoved: undefined }),
+        ...(!schedule?.target && { images: undefined, shrunk: [], lastOfVolumes: [] }),
       };
       await writer.write([updateAction('cluster', { ...cluster, backupStatus })], signal);
     },

@@ -8,7 +8,6 @@ import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.t
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../shared/gen/shoal/v1/storage.ts';
 import type { Log } from '../../../shared/log.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { nextFramedArchive, VOLUME_BACKUP_PATH } from '../../../shared/volumes/backup-stream.ts';
 import { checkResponse, locationOf, type NodeGet } from '../../../shared/volumes/node-report.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
@@ -51,8 +50,7 @@ export function nodeArchives(
       query.set('maxPauseMs', String(maxPauseMs || DEFAULT_MAX_PAUSE_MS));
       query.set('lease', lease);
     }
-    // Any node may have to restore or verify the backup.
-    if (!blockingNode(store.all('node'), 'zstd-backups')) query.set('compression', 'zstd');
+    query.set('compression', 'zstd');
     const node = locationOf(sourceNode(store, row, consistency));
     const response = await getFromNode(node, `${VOLUME_BACKUP_PATH}?${query}`, signal);
     await checkResponse(response);

@@ -21,14 +21,7 @@ import { type BackupHost, backupHolder } from './holder.ts';
 import { checkIdentity, markTarget } from './identity.ts';
 import { needsOf } from './images/needs.ts';
 import type { BackUpImages } from './images/types.ts';
-import {
-  identifiesTargets,
-  type Outcome,
-  passphraseOf,
-  runWhenDue,
-  storesGuards,
-  updateStatus,
-} from './loop.ts';
+import { type Outcome, passphraseOf, runWhenDue, updateStatus } from './loop.ts';
 import { type PruneDeps, pruneBackups } from './prune.ts';
 import { finishRemovals } from './retention.ts';
 import { addBackup, readSeries, type StoredSeries } from './series.ts';
@@ -203,9 +196,7 @@ async function createBackup(
     const files = open();
     const passphrase = passphraseOf(deps, schedule.passphraseSecret);
     const series = await readSeries(files, id, signal);
-    const knownMs = identifiesTargets(deps)
-      ? checkIdentity(series, schedule, backupStatus)
-      : undefined;
+    const knownMs = checkIdentity(series, schedule, backupStatus);
     // A retry continues the first attempt, also that of a manual backup.
     const isScheduled = isRetry || requests === (backupStatus?.requests ?? 0);
     const attempt = await startAttempt(deps, series, { forMs, isScheduled }, signal);
@@ -220,7 +211,7 @@ async function createBackup(
     const added = await addBackup(run, series, write, log, signal);
     const { name, atMs, bytes, hasShrunk, prune } = added;
     const targetSinceMs = knownMs ?? atMs;
-    if (identifiesTargets(deps)) await markTarget(files, series, targetSinceMs, signal);
+    await markTarget(files, series, targetSinceMs, signal);
     // A service can change while the state is written, so both versions count.
     const needs = needsOf(
       store,
@@ -269,11 +260,7 @@ async function createBackup(
         );
       if (images !== undefined && images.failed > 0)
         throw new Error(
-          `backup ${name} was created, but the backup of images had failures (${images.failed}): see ${storesGuards(deps) ? '"shoal backup status"' : "the leader's log"}`,
-        );
-      if (shrunk.length > 0 && !storesGuards(deps))
-        throw new Error(
-          `backup ${name} was created, but some backups are suspiciously small (${shrunk.length}): see the leader's log, and upgrade all managers`,
+          `backup ${name} was created, but the backup of images had failures (${images.failed}): see "shoal backup status"`,
         );
     } catch (error) {
       const facts = failed(error);
@@ -299,8 +286,6 @@ async function startAttempt(
 ): Promise<Attempt> {
   const names = series.files.map(({ name }) => name);
   const attempt = nextAttempt(series.id, due, deps.store.cluster()?.backupStatus?.attempt, names);
-  // Without reservations, a stored backup of this time is the only sign of an earlier attempt.
-  if (!storesGuards(deps)) return { ...attempt, continues: due.isScheduled };
   const { forMs, nameMs } = attempt;
   await updateStatus(deps, (before) => ({ ...before, attempt: { forMs, nameMs } }), signal);
   return attempt;

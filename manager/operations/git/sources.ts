@@ -27,12 +27,10 @@ import { checkPermission, nameless } from '../../api/control/permissions/method-
 import { invalid, precondition } from '../../model/errors.ts';
 import {
   pausedSource,
-  REQUIRE_GIT,
   sourceActions,
   unfollowActions,
   withoutAttempt,
 } from '../../model/services/git-sources.ts';
-import { checkFeature } from '../../model/version-gates.ts';
 import { createAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { obstacleOf } from './observe.ts';
@@ -103,12 +101,11 @@ function actionsOf(
   const source = view.get('gitSource', stack);
   if (change?.$case === 'follow') {
     checkPermission(caller, 'change', nameless('cluster'));
-    checkFeature(view, 'git-sources');
     const changed = followed(stack, source, change.value, nowMs);
     checkObstacle(view, stack);
     // A new setting must not undo the rollback or the manual deployment that has caused a pause.
     const next = changed.paused === '' ? resumed(view, changed, nowMs) : changed;
-    return source ? sourceActions(next) : [REQUIRE_GIT, createAction('gitSource', next)];
+    return source ? sourceActions(next) : [createAction('gitSource', next)];
   }
   if (source === undefined)
     throw new ShoalError(

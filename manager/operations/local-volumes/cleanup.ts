@@ -9,7 +9,6 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
 import { isDown, isDrained } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { identityRecord } from '../../model/volumes/locations/identity.ts';
@@ -39,7 +38,7 @@ export async function cleanUp(deps: MoverDeps, id: string, signal: AbortSignal):
     const location = store.get('location', id);
     if (location === undefined || (node !== undefined && isDown(node))) continue;
     let verdict: Verdict | undefined;
-    if (supports(node?.description?.features, 'volume-copies')) {
+    if (node !== undefined) {
       if (cleanup.kind === 'check') verdict = await check(deps, location, cleanup, signal);
       else await perform(deps, location, cleanup, signal);
     }
@@ -71,7 +70,7 @@ export async function forgetIfRemoved(
   if (replicaUsers(store, location).length > 0) return await forgetIfEmpty(deps, id, signal);
   if (nodeId !== '') {
     const node = store.get('node', nodeId);
-    if (isDown(node) || !supports(node?.description?.features, 'volume-copies')) return;
+    if (isDown(node)) return;
     let facts = await copier.inspect(nodeId, volume, signal);
     if (facts.isPresent && facts.isEmpty && isAnonymousVolumeName(volume)) {
       await copier.collect(nodeId, volume, signal);
@@ -107,7 +106,7 @@ export async function forgetIfEmpty(
   if (location === undefined || !isIdleCopy(store, location)) return;
   const { nodeId, volume, meta } = location;
   const node = store.get('node', nodeId);
-  if (isDown(node) || !supports(node?.description?.features, 'volume-copies')) return;
+  if (isDown(node)) return;
   const { isEmpty, runningContainers } = await copier.inspect(nodeId, volume, signal);
   if (isEmpty && runningContainers.length === 0)
     await writer.write([removeAction('location', id, meta?.version)], signal);

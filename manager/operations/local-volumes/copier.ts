@@ -19,7 +19,7 @@ export interface VolumeCopier {
   inspect(nodeId: string, volume: string, signal: AbortSignal): Promise<VolumeFacts>;
   /** Makes a hidden, staged copy on the destination equal to the source. `onProgress` gets the total of this pass. */
   copy(pass: CopyPass, onProgress: (bytes: number) => void, signal: AbortSignal): Promise<void>;
-  /** Makes a node fetch the image of a task whose volumes are moving to it. The node needs the feature `move-images`. */
+  /** Makes a node fetch the image of a task whose volumes are moving to it. */
   fetchImage(nodeId: string, taskId: string, signal: AbortSignal): Promise<void>;
   /**
    * Renames a finished staged copy into place and sets aside the present volume, as the start of a task does.

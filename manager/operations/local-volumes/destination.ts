@@ -2,7 +2,6 @@ import { formatBinarySize } from '../../../shared/docker/size.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { type Node, NodeState, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
-import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { disruptionOf } from '../../model/nodes/node-state.ts';
 import { otherMembersOf } from '../../model/services/availability-group.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
@@ -128,9 +127,6 @@ function otherMoves(view: ReadView, set: VolumeSet): VolumeLocation[] {
 
 function copyRefusal({ locations }: VolumeSet, node: Node): string | undefined {
   if (locations.every(({ nodeId }) => nodeId === node.id)) return undefined;
-  if (!supports(node.description?.features, 'volume-copies')) {
-    return unsupportedMessage(node, 'volume-copies');
-  }
   const disruption = disruptionOf(node);
   if (disruption !== undefined) return `is being ${disruption}`;
   const earlier = locations.find(({ left }) => left.some(({ nodeId }) => nodeId === node.id));

@@ -10,7 +10,6 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { problemFields } from '../../../shared/reasons/write.ts';
-import { blockingNode, supports } from '../../../shared/version-gates/support.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { needOf } from '../../model/volumes/locations/need.ts';
@@ -191,10 +190,7 @@ export class MoveDriver implements Driver {
     const { store, copier } = this.#deps;
     const { set, move } = this.#current;
     const images = servingImages(store, set);
-    const isSupported =
-      supports(store.get('node', move.toNodeId)?.description?.features, 'move-images') &&
-      blockingNode(store.all('node'), 'move-images') === undefined;
-    for (const { taskId, nodeId, image } of isSupported ? images : []) {
+    for (const { taskId, nodeId, image } of images) {
       if (nodeId === move.toNodeId) continue;
       await copier.fetchImage(move.toNodeId, taskId, signal).catch((cause: unknown) => {
         // A node can fetch only the image of a task that is still meant to run.
@@ -283,7 +279,7 @@ export async function reachSources(
   const timer = clock.after(RESPONSE_MS, () => expiry.abort(new Error('no response')));
   try {
     for (const { nodeId, volume } of placedLocations(set)) {
-      if (supports(store.get('node', nodeId)?.description?.features, 'volume-copies'))
+      if (store.get('node', nodeId) !== undefined)
         await copier.inspect(nodeId, volume, AbortSignal.any([signal, expiry.signal]));
     }
   } finally {

@@ -1,6 +1,5 @@
 import {
   CopyStart,
-  type Node,
   type Service,
   type Task,
   type VolumeLocation,
@@ -15,7 +14,7 @@ import {
   type Unit,
 } from '../../model/loop/loop.ts';
 import { isLeaving } from '../../model/nodes/node-state.ts';
-import { identitiesAfterStart, recordsIdentities } from '../../model/volumes/locations/identity.ts';
+import { identitiesAfterStart } from '../../model/volumes/locations/identity.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import { locationActions, recordRunning } from '../../model/volumes/locations/records.ts';
 import { reconciledCopies } from '../../model/volumes/locations/replica-records.ts';
@@ -28,10 +27,8 @@ import {
   boundUses,
   hasStarted,
   isActive,
-  managersSupport,
   mounters,
   nameOf,
-  recordsLocations,
   setOfTask,
 } from '../../model/volumes/locations/volume-set.ts';
 import { tieOf } from '../../safety/home.ts';
@@ -58,30 +55,24 @@ class Recorder implements LoopBody {
   readonly #dirtyServices = new Set<string>();
   #inProgress: string[] = [];
   #servicesInProgress: string[] = [];
-  #isEnabled = false;
-  #hasIdentities = false;
-  #hasReplicaCopies = false;
 
   constructor(view: ReadView) {
     this.#view = view;
   }
 
   start(): void {
-    this.#checkGate();
+    for (const { id, spec } of this.#view.all('service')) {
+      if (hasPlainVolumes(spec?.task)) this.#trackAll(id);
+    }
   }
 
   onCommit({ changes }: ChangeBatch): boolean {
     const scaledDown = new Set<string>();
-    for (const { table, object, previous, action } of changes) {
-      if (
-        table === 'node' &&
-        (!this.#hasReplicaCopies || featureCount(object) !== featureCount(previous))
-      )
-        this.#checkGate();
+    for (const { table, object, action } of changes) {
       if (table === 'node' && action === 'remove') this.#trackCopiesOn(object.id);
       if (table === 'location' && action !== 'remove' && !this.#view.get('node', object.nodeId))
         this.#trackReplicas(object);
-      if (!this.#isEnabled || action === 'remove') continue;
+      if (action === 'remove') continue;
       if (table === 'task') this.#track(object);
       else if (table === 'service' && hasPlainVolumes(object.spec?.task)) this.#trackAll(object.id);
       if (table === 'task' && !isActive(object) && hasPlainVolumes(object.spec))
@@ -147,21 +138,7 @@ class Recorder implements LoopBody {
     const service = this.#view.get('service', task.serviceId);
     // A task can complete between two rounds. One that was replaced must not displace its successor.
     const isCurrent = isWanted(task.desiredState) && hasStarted(task);
-    return this.#hasIdentities && service && isCurrent
-      ? identitiesAfterStart(this.#view, service, task)
-      : [];
-  }
-
-  #checkGate(): void {
-    const opened = () => [this.#isEnabled, this.#hasIdentities, this.#hasReplicaCopies].join();
-    const before = opened();
-    this.#isEnabled ||= recordsLocations(this.#view);
-    this.#hasIdentities = this.#isEnabled && recordsIdentities(this.#view);
-    this.#hasReplicaCopies = this.#hasIdentities && managersSupport(this.#view, 'replica-copies');
-    if (opened() === before) return;
-    for (const { id, spec } of this.#view.all('service')) {
-      if (hasPlainVolumes(spec?.task)) this.#trackAll(id);
-    }
+    return service && isCurrent ? identitiesAfterStart(this.#view, service, task) : [];
   }
 
   #trackCopiesOn(nodeId: string): void {
@@ -186,10 +163,6 @@ class Recorder implements LoopBody {
     this.#dirty.add(task.id);
     this.#dirtyServices.add(task.serviceId);
   }
-}
-
-function featureCount(node: Node | undefined): number {
-  return node?.description?.features.length ?? 0;
 }
 
 /** Reports whether a running task's copy is to be the current one. Replicas that come to share one copy get the recorded one. */

@@ -219,7 +219,7 @@ function isRelevant({ object, previous, action }: Extract<Change, { table: 'node
     isJoining(object) !== isJoining(previous) ||
     (isCordoned(object) && !sameValue(rebootInputs(object), rebootInputs(previous))) ||
     object.status?.state !== previous?.status?.state ||
-    object.description?.features.length !== previous?.description?.features.length
+    (object.description === undefined) !== (previous?.description === undefined)
   );
 }
 

@@ -24,12 +24,10 @@ import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { findingText } from '../../../shared/project/plan/text.ts';
 import { isAvailabilityRefusal } from '../../../shared/reasons/read.ts';
 import { retiredText } from '../../../shared/reasons/text.ts';
-import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { isSuperseded } from '../../../shared/volumes/retired-copies.ts';
 import { localEnd, transferDenial } from '../../api/control/permissions/transfers.ts';
 import { isTemplate } from '../../api/control/validation/mounts.ts';
 import { isDown, meets } from '../../model/nodes/node-state.ts';
-import { REQUIRE_RELEASES } from '../../model/services/releases.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { identityOf } from '../../model/volumes/locations/identity.ts';
 import { slotCount } from '../../model/volumes/locations/slot-volumes.ts';
@@ -39,7 +37,7 @@ import { grantStop } from '../../safety/grant.ts';
 import { retiredMounts, waitsAt } from '../../safety/retired-data.ts';
 import { unfinishedText } from '../../safety/transfer-stop.ts';
 import { type Data, dataOf, overlap, sourcesOf } from '../../safety/written-data.ts';
-import { requireAction, updateAction } from '../../store/tables.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import {
   anonymousTask,
@@ -72,9 +70,6 @@ type CarryRules = Readonly<{
 
 export type Carried = Readonly<{ entries: Entry[]; carries: DataCarry[]; refusals: Refusal[] }>;
 
-/** The action that is part of every Raft entry that starts or advances a carry. */
-export const REQUIRE_CARRIES: StoreAction = requireAction('data-carries');
-
 /** Returns the carries on which the leader works now. They have the same phase. */
 export function activeCarries({ carries }: Release): DataCarry[] {
   if (carries.some(({ failure }) => failure !== undefined)) return [];
@@ -93,7 +88,7 @@ export function carryActions(
   const carries = release.carries.map((one) =>
     changed.some(({ id }) => id === one.id) ? { ...one, ...change } : one,
   );
-  return [REQUIRE_RELEASES, REQUIRE_CARRIES, updateAction('release', { ...release, carries })];
+  return [updateAction('release', { ...release, carries })];
 }
 
 /** Plans the carries of a request with `keepData`. A renamed service whose data cannot be copied is refused too. */
@@ -337,8 +332,6 @@ function siteProblem(
   const { slot, nodeId, source, isMoving } = site;
   const [node, name] = [view.get('node', nodeId), hostnameOf(view, nodeId)];
   if (node === undefined || isDown(node)) return `${name} has it, and is down. Wait for that node`;
-  if (!supports(node.description?.features, 'data-carries'))
-    return unsupportedMessage(node, 'data-carries');
   const replacing = replacementObstacle(view, [{ volume: source }]);
   if (replacing !== undefined) return `${replacing}. Try again when that has ended`;
   if (isMoving) return `volume ${source} is being moved. Try again when the move has ended`;

@@ -69,9 +69,7 @@ export async function planDeployment(
   const envFiles = isEdit ? facts.newest?.envFiles : deployment.envFiles;
   const inputs = skippedResults(deployment.skipped);
   const verdict =
-    inputs.length > 0
-      ? storedVerdict(draft.store, { inputs, addresses: [], omitted: 0 })
-      : undefined;
+    inputs.length > 0 ? storedVerdict({ inputs, addresses: [], omitted: 0 }) : undefined;
   const origin = { ownVolumes, isEdit, envFiles, verdict };
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings, ...origin };
 }

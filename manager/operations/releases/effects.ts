@@ -8,17 +8,11 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { precondition } from '../../model/errors.ts';
-import {
-  isRecreation,
-  kindOf,
-  REQUIRE_RELEASES,
-  stateAction,
-} from '../../model/services/releases.ts';
+import { isRecreation, kindOf, stateAction } from '../../model/services/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { Visited } from './address-results.ts';
-import { REQUIRE_CARRIES } from './carries.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
 import { incompleteDataWarnings } from './initializing.ts';
@@ -103,7 +97,7 @@ function withCarryMark(
       ...(isWriter && { carriedSpecVersion: specVersion }),
     });
   });
-  return [REQUIRE_CARRIES, ...marked];
+  return marked;
 }
 
 /**
@@ -191,7 +185,7 @@ export function reportActions(
   state: ReleaseState,
   message: string,
 ): StoreAction[] {
-  return [REQUIRE_RELEASES, stateAction(release, state, message)];
+  return [stateAction(release, state, message)];
 }
 
 export function finishActions(
@@ -226,7 +220,7 @@ export async function fail(
   if (!failure.undoes) {
     const { actions, warnings } = failedVersions(store, ended);
     const warned = { ...ended, warnings: [...ended.warnings, ...warnings] };
-    await writer.write([REQUIRE_RELEASES, stateAction(warned, 'failed', message), ...actions]);
+    await writer.write([stateAction(warned, 'failed', message), ...actions]);
     return;
   }
   const failed = stateAction(ended, 'failed', message);

@@ -10,8 +10,6 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { Random } from '../../../shared/random.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
-import { REQUIRE_RELEASES } from '../../model/services/releases.ts';
 import { createAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
 import { splitActions } from '../../store/writer.ts';
@@ -83,8 +81,8 @@ export class Recorder {
     const records = [...this.#added.values()].map((one) => createAction('releaseSpec', one));
     const batches = splitActions([...earlier, ...records]);
     const tail = batches.pop() ?? [];
-    for (const batch of batches) await writer.write([REQUIRE_RELEASES, ...batch]);
-    await writer.write([REQUIRE_RELEASES, ...tail, ...last]);
+    for (const batch of batches) await writer.write(batch);
+    await writer.write([...tail, ...last]);
   }
 
   /** Returns the id of the record with a source, which `write` stores if it is new. */
@@ -124,7 +122,6 @@ export class Recorder {
       const id = copyRecordId(stack, target);
       const network = view.get('network', target)?.spec;
       if (network === undefined || this.#added.has(id) || view.get('releaseSpec', id)) continue;
-      if (blockingNode(view.all('node'), 'release-plans') !== undefined) return;
       this.#added.set(id, { ...ReleaseSpec.create(), id, stack, network });
     }
   }

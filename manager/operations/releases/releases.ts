@@ -29,8 +29,6 @@ import { preStartSteps, stepTimeoutMs } from '../../../shared/model/service/pre-
 import type { Facts } from '../../../shared/project/plan/facts.ts';
 import { refusalText as destructiveText, findingText } from '../../../shared/project/plan/text.ts';
 import { MAX_EXPIRY_MS, noteProblem } from '../../../shared/project/steps/release-limits.ts';
-import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
-import type { Feature } from '../../../shared/version-gates/table.ts';
 import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
@@ -41,12 +39,12 @@ import { invalid, precondition } from '../../model/errors.ts';
 import { gitReleaseOf, unfollowActions } from '../../model/services/git-sources.ts';
 import { isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import { valuesRevision } from '../../model/services/stack-values.ts';
-import { identityRecord, recordsIdentities } from '../../model/volumes/locations/identity.ts';
+import { identityRecord } from '../../model/volumes/locations/identity.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { splitActions } from '../../store/writer.ts';
-import { REQUIRE_CARRIES, requestedCarries } from './carries.ts';
+import { requestedCarries } from './carries.ts';
 import { carryRefusals } from './carry-client.ts';
 import {
   type Actor,
@@ -259,7 +257,7 @@ export class Releases {
     const remove = async ({ writer }: ControlDeps) => {
       const history = historyOf(store, stack);
       if (history[0]) checkOwner(store, this.#caller, history[0]);
-      const external = recordsIdentities(store) ? disowned(store, stack) : [];
+      const external = disowned(store, stack);
       const records = locationActions(external.map((one) => identityRecord(store, one)));
       await writer.write([
         ...historyRemoval(store, stack),
@@ -332,7 +330,6 @@ export class Releases {
       return { ...data, pending: stackDataOf(store, caller, stack, [], []).pending };
     };
     const record = async () => {
-      checkGate(store, 'data-deletion');
       const reports = await surveyNodes(this.#deps, 'names', signal);
       return control.exclusively((deps) => remove(deps, reports), signal);
     };
@@ -472,9 +469,6 @@ async function create(
   const { stack, note, allowDowntime, keepData, plan: wanted } = request;
   const { store, writer, clock, random } = deps;
   const { caller } = actor;
-  checkGate(store, 'stack-releases');
-  if (request.source) checkGate(store, 'stack-sources');
-  if (keepData) checkGate(store, 'data-carries');
   const history =
     wanted?.$case === 'rollback' ? readableHistory(store, caller, stack) : historyOf(store, stack);
   const [newest] = history;
@@ -487,7 +481,6 @@ async function create(
   // Each new period of the expiry needs its own consent.
   const deletes = deployment?.expiresInMs === undefined ? newest : deployment;
   const expiresVolumes = (expiresAtMs > 0 && deletes?.expiresVolumes) || undefined;
-  if (deployment?.expiresVolumes) checkGate(store, 'data-deletion');
   const rollback = wanted?.$case === 'rollback' ? wanted.value : Rollback.create();
   const facts = {
     stack,
@@ -564,12 +557,11 @@ async function create(
     expiresVolumes,
     allowDowntime,
   };
-  const isReviewed = request.allowDestructive !== undefined && recordsIdentities(store);
+  const isReviewed = request.allowDestructive !== undefined;
   const number = (newest?.number ?? (baseline ? 1 : 0)) + 1;
   const release = recorder.release(plan, { ...fields, number, ...(isReviewed && { isReviewed }) });
   const { commit, actions: ofGit } = gitReleaseOf(store, caller, release);
   const actions = [createAction('release', { ...release, commit }), ...ofGit];
-  if (release.carries.length > 0) actions.unshift(REQUIRE_CARRIES);
   if (baseline) {
     const first = { number: 1, author: undefined, note: '', timeoutMs, expiresAtMs: 0 };
     actions.unshift(createAction('release', recorder.release(baseline, first)));
@@ -665,13 +657,6 @@ function checkRequest({ stack, note, timeoutMs, plan, source }: CreateReleaseReq
     throw invalid('the expiry must be in the future, and at most ten years away');
   if (plan.$case === 'deployment' && plan.value.expiresVolumes && expiresInMs === 0)
     throw invalid('the volumes can expire only together with the stack');
-}
-
-/** Like the dry run of a deployment, ignores a node that has not reported its features yet. */
-function checkGate(view: ReadView, feature: Feature): void {
-  const nodes = [...view.all('node')].filter(({ description }) => description !== undefined);
-  const node = blockingNode(nodes, feature);
-  if (node !== undefined) throw precondition(unsupportedMessage(node, feature));
 }
 
 function readableHistory(view: ReadView, caller: Caller, stack: string): Release[] {

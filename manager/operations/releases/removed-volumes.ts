@@ -7,11 +7,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { usesOfVolume } from '../../../shared/model/volume/service-volumes.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
-import {
-  deletionActions,
-  lastBackupName,
-  recordsDeletions,
-} from '../../model/volumes/locations/deletions.ts';
+import { deletionActions, lastBackupName } from '../../model/volumes/locations/deletions.ts';
 import { transferredData } from '../../model/volumes/locations/identity.ts';
 import { removeAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -82,7 +78,7 @@ export function forgetActions(
     !isInUse(view, volume);
   const hasBackups = isLast && view.cluster()?.spec?.backupSchedule?.target;
   return [
-    ...(hasBackups && recordsDeletions(view) ? deletionActions(view, volume, nowMs) : []),
+    ...(hasBackups ? deletionActions(view, volume, nowMs) : []),
     ...records.map(({ id, meta }) => removeAction('location', id, meta?.version)),
   ];
 }

@@ -13,7 +13,7 @@ import {
 import { removeFile } from '../../api/control/files.ts';
 import { removeNetwork } from '../../api/control/networks/networks.ts';
 import { removeService } from '../../api/control/services/services.ts';
-import { kindOf, REQUIRE_RELEASES, stateOf } from '../../model/services/releases.ts';
+import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { removeAction, toStoreObject, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { authorize, callerOfAuthor, type Draft } from './changes.ts';
@@ -24,10 +24,9 @@ const RETAINED_RELEASES = 10;
 
 /** Returns the writes that remove all releases of a stack, and their records. */
 export function historyRemoval(view: ReadView, stack: string): StoreAction[] {
-  const actions = (['release', 'releaseSpec'] as const).flatMap((table) =>
+  return (['release', 'releaseSpec'] as const).flatMap((table) =>
     view.byKey(table, 'stack', stack).map(({ id, meta }) => removeAction(table, id, meta?.version)),
   );
-  return actions.length === 0 ? [] : [REQUIRE_RELEASES, ...actions];
 }
 
 /**
@@ -56,7 +55,6 @@ export async function collect(
   const unused = store.byKey('releaseSpec', 'stack', stack).filter(({ id }) => !used.has(id));
   if (dropped.length + unused.length === 0) return;
   await writer.write([
-    REQUIRE_RELEASES,
     // Every new release also writes its predecessor, so this transaction fails if one has started to use a record.
     updateAction('release', newest),
     ...dropped.map(({ id }) => removeAction('release', id)),

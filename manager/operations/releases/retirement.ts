@@ -22,7 +22,6 @@ import { kindOf } from '../../model/services/releases.ts';
 import {
   identityOf,
   identityRecord,
-  recordsIdentities,
   transferredData,
 } from '../../model/volumes/locations/identity.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
@@ -88,7 +87,7 @@ export function identityActions(
 ): StoreAction[] {
   const carries = takenBy(release, entry.name);
   const chosen = chosenOriginals(view, release, entry);
-  if (carries.length + chosen.length === 0 || !recordsIdentities(view)) return [];
+  if (carries.length + chosen.length === 0) return [];
   const identities = new Identities(view);
   for (const { identity, copy } of chosen) {
     // The carry inherits the other retired copies, and removes its own target from them.

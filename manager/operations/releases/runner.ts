@@ -7,15 +7,8 @@ import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
-import {
-  isRecreation,
-  isRunning,
-  kindOf,
-  REQUIRE_RELEASES,
-  runningReleases,
-} from '../../model/services/releases.ts';
+import { isRecreation, isRunning, kindOf, runningReleases } from '../../model/services/releases.ts';
 import { valuesRevision } from '../../model/services/stack-values.ts';
-import { recordsIdentities } from '../../model/volumes/locations/identity.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { splitActions } from '../../store/writer.ts';
@@ -285,7 +278,7 @@ class Runner {
     const verdict = verdictOf(store, release, 'ready', visited, hidden);
     const failure = failureOf(verdict, release);
     if (failure !== undefined) return this.#fail(release, failure, visited);
-    const ended = { ...release, verdict: storedVerdict(store, verdict) };
+    const ended = { ...release, verdict: storedVerdict(verdict) };
     await this.#locked(({ writer }) => writer.write(finishActions(ended, ofServices, clock.now())));
   }
 
@@ -301,9 +294,7 @@ class Runner {
   }
 
   async #update(release: Release): Promise<void> {
-    await this.#locked(({ writer }) =>
-      writer.write([REQUIRE_RELEASES, updateAction('release', release)]),
-    );
+    await this.#locked(({ writer }) => writer.write([updateAction('release', release)]));
   }
 
   async #fail(release: Release, failure: Failure, visited?: Visited): Promise<void> {
@@ -376,9 +367,7 @@ class Runner {
         ? valuesFate(store, caller, stack, found, reports, release.expiresVolumes === true)
         : undefined;
     const deletion = [
-      ...(recordsIdentities(store)
-        ? dataDeletion(store, stack, volumes, reports ?? [], deps.clock.now())
-        : []),
+      ...dataDeletion(store, stack, volumes, reports ?? [], deps.clock.now()),
       ...valuesAfterRemoval(store, stack, values),
     ];
     if (values?.keptBecause) kept.push(`stored values: ${values.keptBecause}`);

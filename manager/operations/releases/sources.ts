@@ -22,7 +22,6 @@ import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.t
 import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import type { StorageState } from '../../../shared/project/plan/facts.ts';
-import { supports } from '../../../shared/version-gates/support.ts';
 import {
   bodyOf,
   checkResponse,
@@ -158,7 +157,7 @@ export async function askNodes(
 ): Promise<FoundSources> {
   if (sources.length === 0 || getFromNode === undefined) return new Map();
   const nodes = [...store.all('node')].filter(
-    (node) => !isDown(node) && supports(node.description?.features, 'stack-binds'),
+    (node) => !isDown(node) && node.description !== undefined,
   );
   const limiter = new Limiter(CONCURRENT_NODES);
   const deadline = new AbortController();

@@ -29,7 +29,7 @@ import {
 } from '../../model/volumes/locations/identity.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
 import { volumesOfTask } from '../../safety/written-data.ts';
-import { removeAction, requireAction, updateAction } from '../../store/tables.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
 import { objectsOf } from './history.ts';
@@ -180,10 +180,7 @@ function clusterDeletion(view: ReadView, volume: Volume, nowMs: number): StoreAc
     while (view.byName('volume', setAsideName(name, nowMs, attempt, 'seconds'))) attempt++;
     spec = { ...spec, name: setAsideName(name, nowMs, attempt, 'seconds') };
   }
-  return [
-    requireAction('cluster-volumes'),
-    updateAction('volume', { ...volume, spec, pendingDelete: true }),
-  ];
+  return [updateAction('volume', { ...volume, spec, pendingDelete: true })];
 }
 
 function listed(

@@ -26,7 +26,6 @@ import type { ReadView } from '../../store/types.ts';
 import { callerOfAuthor } from './changes.ts';
 import { specOf } from './history.ts';
 import type { SourceDeps } from './sources.ts';
-import { storesVerdicts } from './verdict.ts';
 
 /** A service that gets another image, and keeps the volumes at `targets`. */
 type Upgrade = Readonly<{
@@ -144,7 +143,7 @@ export class StaleVolumeSearch {
 }
 
 function upgradesOf(view: ReadView, release: Release): Upgrade[] {
-  if (kindOf(release) !== 'deploy' || !storesVerdicts(view)) return [];
+  if (kindOf(release) !== 'deploy') return [];
   const author = callerOfAuthor(release.author);
   return release.services.flatMap((entry) => {
     const [base, spec] = [specOf(view, entry.baseSpecId), specOf(view, entry.specId)];

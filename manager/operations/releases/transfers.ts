@@ -16,8 +16,6 @@ import type { ControlDeps } from '../../api/control/deps.ts';
 import { authorizeTransfer } from '../../api/control/permissions/transfers.ts';
 import { newReplacement } from '../../api/control/volumes/replace-volumes.ts';
 import { invalid } from '../../model/errors.ts';
-import { REQUIRE_RELEASES } from '../../model/services/releases.ts';
-import { checkFeature } from '../../model/version-gates.ts';
 import { replacementActions, replacementObstacle } from '../../model/volumes/replacements.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -61,7 +59,6 @@ export function plannedConversions(
 ): VolumeConversion[] {
   if (requested.length === 0) return [];
   const { store } = deps;
-  checkFeature(store, 'release-conversions');
   authorizeTransfer(store, caller, requested);
   if (requested.some(({ convertTo }) => convertTo !== 'replicated' && convertTo !== 'local'))
     throw invalid('a volume is converted to replicated or to local');
@@ -120,7 +117,7 @@ export function conversionStep(deps: Deps, release: Release): TransferStep | und
     const progress = updateAction('release', { ...release, conversions });
     return {
       kind: 'wait',
-      request: [REQUIRE_RELEASES, ...replacementActions(cluster, [replacement]), progress],
+      request: [...replacementActions(cluster, [replacement]), progress],
     };
   } catch (error) {
     if (!isShoalError(error)) throw error;

@@ -14,7 +14,6 @@ import { newId } from '../../../shared/ids.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { variableProblem } from '../../../shared/project/values/names.ts';
-import { blockingNode, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
 import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
@@ -26,7 +25,6 @@ import {
   valuesRemoval,
   valuesRevision,
 } from '../../model/services/stack-values.ts';
-import { checkFeature } from '../../model/version-gates.ts';
 import type { ReadView } from '../../store/types.ts';
 import { objectsOf } from './history.ts';
 import { externalVolumes, type FoundVolume } from './stack-volumes.ts';
@@ -48,11 +46,10 @@ function denialOf(caller: Caller, stack: string): string | undefined {
 export function readValues(view: ReadView, caller: Caller, stack: string): StackValuesResponse {
   const [values, denial] = [valuesOf(view, stack), denialOf(caller, stack)];
   if (values && denial) throw new ShoalError('permission-denied', denial);
-  const older = blockingNode(view.all('node'), 'stack-values');
   return {
     values,
     revision: valuesRevision(view, stack),
-    obstacle: denial ?? (older ? unsupportedMessage(older, 'stack-values') : ''),
+    obstacle: denial ?? '',
   };
 }
 
@@ -64,7 +61,6 @@ export async function updateValues(
 ): Promise<void> {
   const denial = denialOf(caller, stack);
   if (denial) throw new ShoalError('permission-denied', denial);
-  checkFeature(store, 'stack-values');
   const problem = Object.entries(set.variables)
     .map(([name, value]) => variableProblem(name, value))
     .find(Boolean);

@@ -7,7 +7,6 @@ import {
   type ReleaseVerdict,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { inputText } from '../../../shared/project/verdict/text.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import type { ReadView } from '../../store/types.ts';
 import { addressResults, type Visited } from './address-results.ts';
 import { type Ending, inputResults } from './input-results.ts';
@@ -51,13 +50,8 @@ export function failureOf(
   return { kind: 'fail', message, service, taskId: '', undoes };
 }
 
-export function storesVerdicts(view: ReadView): boolean {
-  return blockingNode(view.all('node'), 'release-verdicts') === undefined;
-}
-
-/** Returns a verdict as a release stores it, or undefined while a manager would drop it. */
-export function storedVerdict(view: ReadView, verdict: ReleaseVerdict): ReleaseVerdict | undefined {
-  if (!storesVerdicts(view)) return undefined;
+/** Returns a verdict as a release stores it. */
+export function storedVerdict(verdict: ReleaseVerdict): ReleaseVerdict {
   const all = [...verdict.addresses, ...verdict.inputs].sort(
     (a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity),
   );
@@ -85,5 +79,5 @@ export function withVerdict(
   ending: Ending,
   visited?: Visited,
 ): Release {
-  return { ...release, verdict: storedVerdict(view, verdictOf(view, release, ending, visited)) };
+  return { ...release, verdict: storedVerdict(verdictOf(view, release, ending, visited)) };
 }

@@ -14,7 +14,6 @@ import { PORT_PROBE_LABEL } from '../../../shared/labels/names.ts';
 import { MAX_IMPORT_MS } from '../../../shared/model/http/stop-time.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';
@@ -33,7 +32,6 @@ import {
 } from './address-results.ts';
 import { observe } from './observe.ts';
 import { releaseId } from './record.ts';
-import { storesVerdicts } from './verdict.ts';
 
 export type VisitDeps = Readonly<{
   store: ReadView;
@@ -99,7 +97,7 @@ export class ReleaseVisits {
     if (hasBegun || kindOf(release) === 'undo') return 'done';
     if (this.#preview === undefined) {
       const addresses = addressesOf(store, release);
-      const isSkipped = addresses.length === 0 || blockingNode(store.all('node'), 'site-visits');
+      const isSkipped = addresses.length === 0;
       this.#preview = isSkipped ? { baseline: NO_BASELINE } : {};
       if (!isSkipped) void this.#findBaseline(release, addresses);
     }
@@ -157,7 +155,7 @@ export class ReleaseVisits {
     );
     const among = (keys: ReadonlySet<string>) =>
       [...existing].filter((key) => keys.has(key)).sort();
-    const respondingAddresses = storesVerdicts(store) ? among(responding) : [];
+    const respondingAddresses = among(responding);
     this.#preview = { baseline: { workingAddresses: among(working), respondingAddresses } };
     this.#wake();
   }

@@ -1,6 +1,5 @@
-import type { Network, Node } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type Cidr, formatCidr, formatIp } from '../../../shared/model/network/cidr.ts';
-import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { type AllocationContext, defaultPools, freeSubnet } from './default-pools.ts';
 import { defaultGateway, MAX_HOST_BITS } from './ipam.ts';
 import type { Ledger, NetworkPools } from './ledger.ts';
@@ -16,19 +15,6 @@ export const MAX_SUBNETS = 32;
 export function needsGrowth(known: NetworkPools): boolean {
   const { used, size } = usageOf(known);
   return known.canGrow && used >= size * GROWTH_THRESHOLD;
-}
-
-/**
- * Returns the reason why no network of the cluster can grow, or undefined if growth is allowed. An older agent would
- * not add the new subnet's route to its running containers.
- */
-export function upgradeRequired(nodes: Iterable<Node>): string | undefined {
-  const node = blockingNode(nodes, 'subnet-growth');
-  if (node === undefined) return undefined;
-  const name = node.description?.hostname || node.id;
-  return node.description === undefined
-    ? `node ${name} has not reported its version: wait until it is ready, or remove it`
-    : `node ${name} runs an older version of Shoal: upgrade or remove it`;
 }
 
 /**

@@ -6,7 +6,6 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
-import { sameValue } from '../../../shared/model/equal.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import {
   type LeaderDeps,
@@ -26,7 +25,7 @@ import {
   networkNeedsAllocation,
 } from './allocate.ts';
 import { allocationContext } from './default-pools.ts';
-import { growNetwork, needsGrowth, upgradeRequired } from './growth.ts';
+import { growNetwork, needsGrowth } from './growth.ts';
 import { Ledger, nothingReleased, type Released } from './ledger.ts';
 import { isIngress } from './ports.ts';
 
@@ -59,7 +58,7 @@ class Allocator implements LoopBody {
   readonly #waitingTasks = new Waiting();
   /** Networks that may need a further subnet. */
   readonly #growthCandidates = new Set<string>();
-  /** Networks that could not grow, with the reason. They are tried again when a node or the free subnets change. */
+  /** Networks that could not grow, with the reason. They are tried again when the free subnets change. */
   readonly #growthRefusals = new Map<string, string>();
   /** The tasks that existed at startup and that the ledger has not loaded yet. */
   #unloaded: Iterator<Task> | undefined;
@@ -183,12 +182,6 @@ class Allocator implements LoopBody {
         if (change.action === 'update' && this.#waitingTasks.has(id)) return false;
         this.#tasks.add(id);
         return true;
-      }
-      case 'node': {
-        if (this.#growthRefusals.size === 0) return false;
-        const { action, object, previous } = change;
-        const isSame = sameValue(object.description?.features, previous?.description?.features);
-        return (action === 'remove' || !isSame) && this.#retryGrowth();
       }
       default:
         return false;
@@ -372,9 +365,12 @@ class Allocator implements LoopBody {
     // A network that this round allocates cannot be updated again until that write is committed.
     const isStored = (store.get('network', id)?.ipam.length ?? 0) > 0;
     if (known === undefined || !isStored || this.#round.growing.has(id)) return undefined;
-    const result =
-      upgradeRequired(store.all('node')) ??
-      growNetwork(this.#ledger, known, this.#demandOn(known.network), allocationContext(store));
+    const result = growNetwork(
+      this.#ledger,
+      known,
+      this.#demandOn(known.network),
+      allocationContext(store),
+    );
     if (typeof result === 'string') {
       this.#growthRefusals.set(id, result);
       return result;

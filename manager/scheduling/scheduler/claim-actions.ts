@@ -3,7 +3,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { leaseMsOf } from '../../../shared/model/volume/lease.ts';
 import { batchUnits, type Unit } from '../../model/loop/loop.ts';
 import { claimId, driverOn, isReplicated } from '../../model/volumes/claims.ts';
-import { createAction, requireAction, updateAction } from '../../store/tables.ts';
+import { createAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** Limits for the tasks of one transaction, which leave space for their volumes and claims. */
@@ -43,5 +43,5 @@ export function withClaims(view: ReadView, assignments: readonly VolumeAssignmen
       actions.set(id, stored ? updateAction('claim', stored) : createAction('claim', created));
     }
   }
-  return [requireAction('cluster-volumes'), ...actions.values(), ...tasks];
+  return [...actions.values(), ...tasks];
 }

@@ -6,6 +6,10 @@ import {
   type Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
+import {
+  missingCapability,
+  type NetworkCapability,
+} from '../../../shared/model/network/capabilities.ts';
 import { CONFIG_NETWORK_PREFIX } from '../../../shared/model/network/node-local.ts';
 import { memoryBytesOf, nanoCpusOf } from '../../../shared/model/node/size.ts';
 import {
@@ -15,18 +19,8 @@ import {
   parseConstraints,
 } from '../../../shared/model/service/constraint.ts';
 import { other, type Reason } from '../../../shared/reasons/codes.ts';
-import {
-  missingCapability,
-  supports,
-  unsupportedMessage,
-} from '../../../shared/version-gates/support.ts';
-import {
-  FEATURES,
-  type Feature,
-  type NetworkCapability,
-  type TaskContext,
-  VERSION_GATES,
-} from '../../../shared/version-gates/table.ts';
+import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
+import { type Feature, gatedFeatures, VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { isJoining, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { isOutwardOnly } from '../../model/nodes/outward-only.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
@@ -74,8 +68,7 @@ export type FilterOptions = Readonly<{
   deleting?: DeletingNodes | undefined;
   /** Returns the filters that follow from the task's local volumes and placement group. */
   setFilters?: (options: FilterOptions) => Filter[];
-}> &
-  TaskContext;
+}>;
 
 /** Returns the filters that apply to the task, in Swarm's order, which puts cheap filters first. */
 export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
@@ -99,8 +92,8 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   if (drivers.length > 0) filters.push(pluginFilter(drivers));
   for (const one of plugins) if (!drivers.includes(one)) filters.push(configNetworkFilter(one));
   if (networkNeeds.length > 0) filters.push(networkFilter(networkNeeds));
-  for (const feature of FEATURES) {
-    if (VERSION_GATES[feature].restrictsTask?.(task, options)) filters.push(featureFilter(feature));
+  for (const feature of gatedFeatures()) {
+    if (VERSION_GATES[feature].restrictsTask?.(task)) filters.push(featureFilter(feature));
   }
   if (constraints.length > 0) filters.push(constraintFilter(constraints));
   if (options.needsInbound) filters.push(inboundFilter(options.homeNodeId));

@@ -68,7 +68,7 @@ export function groupOf(
     const isOrphan = tasks[0].serviceId !== '' && hasPlainVolumes(tasks[0].spec);
     return isOrphan ? { ...separate, dataHold: other('its service was removed') } : separate;
   }
-  const perNode = recordsCopiesOf(store, service, tasks[0])
+  const perNode = recordsCopiesOf(service, tasks[0])
     ? perNodeVolumes(service, tasks[0].spec)
     : undefined;
   const unsettled = () => (perNode ? avoidanceFilters(unsettledNodes(store, perNode)) : []);
@@ -144,13 +144,9 @@ export function separateGroupOf(
     ...(members.length > 0 && { memberIds: members.map(({ id }) => id) }),
     nodeId: first.nodeId || undefined,
     plugins: pluginsOf(store, isDrill(store) ? drillTask(first) : first),
-    ...(isDrill(store) && { isDrill: true, drillObstacle: drillObstacle(store, first) }),
+    ...(isDrill(store) && { drillObstacle: drillObstacle(store, first) }),
     networkNeeds: networkNeeds(store, first),
     needsInbound: needsInbound(store, service, first),
-    hasDriverSecrets: (first.spec?.container?.secrets ?? []).some(
-      ({ secretId }) => store.get('secret', secretId)?.spec?.driver,
-    ),
-    imagePolicy: store.cluster()?.spec?.imagePolicy,
     // A step runs beside the replicas of its service, even if those have to stay apart.
     neighbours: affinityRulesOf(store, cluster, first.serviceId).filter(
       ({ serviceId }) => !isPreStart(first) || serviceId !== first.serviceId,

@@ -103,12 +103,11 @@ export class Mirror implements ClusterView {
       case 'release':
         return { roomMayHaveGrown: change.object.carries.length > 0 };
       case 'cluster':
-        // A changed image policy can make tasks schedulable, because a policy excludes the nodes that cannot enforce
-        // it.
         return {
-          roomMayHaveGrown:
-            !sameValue(change.previous?.spec?.imagePolicy, change.object.spec?.imagePolicy) ||
-            !sameValue(change.previous?.volumeReplacements, change.object.volumeReplacements),
+          roomMayHaveGrown: !sameValue(
+            change.previous?.volumeReplacements,
+            change.object.volumeReplacements,
+          ),
         };
       default:
         return { roomMayHaveGrown: false };

@@ -1,7 +1,7 @@
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { NetworkCapability } from '../../../shared/model/network/capabilities.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { other, type Reason } from '../../../shared/reasons/codes.ts';
-import type { NetworkCapability, TaskContext } from '../../../shared/version-gates/table.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
@@ -88,8 +88,7 @@ export type Group = Readonly<{
     | 'needsRoom'
     | 'needsIdleCpu'
     | 'settledTasks'
-  > &
-  TaskContext;
+  >;
 
 export type Decision =
   | Readonly<{ kind: 'assign'; task: Task; nodeId: string }>

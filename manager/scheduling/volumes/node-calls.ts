@@ -7,7 +7,7 @@ import { redact } from '../../../shared/text/redact.ts';
 import { claimId, isReleased, isUnverified } from '../../model/volumes/claims.ts';
 import { maskedValues } from '../../model/volumes/volume-secrets.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
-import { requireAction, updateAction } from '../../store/tables.ts';
+import { updateAction } from '../../store/tables.ts';
 import type { ReadView, Writer } from '../../store/types.ts';
 
 type Deps = Readonly<{
@@ -31,10 +31,7 @@ export async function reportVolume(
       if (claim?.generation !== report.generation) return;
       const changed = afterReport(store, claim, report);
       if (sameValue(claim, changed)) return;
-      await writer.write(
-        [requireAction('cluster-volumes'), updateAction('claim', changed)],
-        signal,
-      );
+      await writer.write([updateAction('claim', changed)], signal);
     },
     { isConflict: isChangedOrRemoved },
   );

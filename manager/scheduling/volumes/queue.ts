@@ -10,7 +10,7 @@ import { redact } from '../../../shared/text/redact.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { isReplicated } from '../../model/volumes/claims.ts';
 import { maskedValues, secretsOfVolume } from '../../model/volumes/volume-secrets.ts';
-import { removeAction, requireAction, updateAction } from '../../store/tables.ts';
+import { removeAction, updateAction } from '../../store/tables.ts';
 import { type CsiController, DriverError } from './controller.ts';
 import type { Instance } from './drivers.ts';
 import { afterNodeExpansion, completed, type Effect, failed, perform, started } from './effects.ts';
@@ -220,6 +220,6 @@ export class VolumeQueue {
   async #write(actions: readonly StoreAction[]): Promise<void> {
     const { writer, signal } = this.#deps;
     signal.throwIfAborted();
-    await writer.write([requireAction('cluster-volumes'), ...actions], signal);
+    await writer.write(actions, signal);
   }
 }

@@ -28,8 +28,8 @@ export type BindConflictJson = Readonly<{
 
 /** The result of a comparison for one node's copy of the volume. */
 export type BindCopyJson = Readonly<{
-  /** A node is `outdated` if it cannot update single files. It reports `unknown-version` if it needs `Files`. */
-  State: 'missing' | 'current' | 'compared' | 'unknown-version' | 'outdated' | 'unchecked';
+  /** A node reports `unknown-version` if it needs `Files`. */
+  State: 'missing' | 'current' | 'compared' | 'unknown-version' | 'unchecked';
   /** The reason for the state `unchecked`. */
   Problem?: string;
   /** Whether a running container mounts the copy. */

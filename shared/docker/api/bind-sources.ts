@@ -13,8 +13,6 @@ export type NodeSourcesJson = Readonly<{
   Problem?: string;
   /** Set if the node is down. */
   Down?: true;
-  /** Set if the node's version cannot look up sources. */
-  Outdated?: true;
 }>;
 
 /** The response of `GET /cluster/bind-sources`. */

@@ -28,16 +28,6 @@ import {
   parseTimeout,
 } from './option-parsers.ts';
 
-/** The version gates of options. Released nodes already announce their gates, so each release needs a new one. */
-export const ROUTE_GATES = [
-  'http-routes',
-  'route-options',
-  'route-probes',
-  'route-queues',
-  'internal-routes',
-] as const;
-export type RouteGate = (typeof ROUTE_GATES)[number];
-
 type Option<F extends OptionField> = Readonly<{
   /** The field of `HttpRoute` that the option sets. */
   field: F;
@@ -45,140 +35,120 @@ type Option<F extends OptionField> = Readonly<{
   parse(text: string): Parsed<F>;
   /** The type of the value in `x-http`. */
   form: 'text' | 'list' | 'flag' | 'duration' | 'secret' | 'headers' | 'service-url';
-  gate: RouteGate;
   /** Set if the option restricts access, so that no request may reach the route's paths through another route. */
   isGuard?: true;
 }>;
 
 export const ROUTE_OPTIONS = {
-  host: { field: 'hosts', parse: parseHosts, form: 'list', gate: 'http-routes' },
-  port: { field: 'port', parse: parsePort, form: 'text', gate: 'http-routes' },
-  path: { field: 'path', parse: parsePath, form: 'text', gate: 'http-routes' },
-  protocol: { field: 'protocol', parse: parseProtocol, form: 'text', gate: 'http-routes' },
+  host: { field: 'hosts', parse: parseHosts, form: 'list' },
+  port: { field: 'port', parse: parsePort, form: 'text' },
+  path: { field: 'path', parse: parsePath, form: 'text' },
+  protocol: { field: 'protocol', parse: parseProtocol, form: 'text' },
   redirect: {
     field: 'redirect',
     parse: flagParser((redirect) => ({ redirect })),
     form: 'flag',
-    gate: 'http-routes',
   },
   sticky: {
     field: 'sticky',
     parse: flagParser((sticky) => ({ sticky })),
     form: 'flag',
-    gate: 'http-routes',
   },
-  allow: { field: 'allow', parse: parseAllow, form: 'list', gate: 'http-routes', isGuard: true },
+  allow: { field: 'allow', parse: parseAllow, form: 'list', isGuard: true },
   'basic-auth': {
     field: 'basicAuth',
     parse: parseBasicAuth,
     form: 'secret',
-    gate: 'http-routes',
     isGuard: true,
   },
-  'max-body': { field: 'maxBodyBytes', parse: parseMaxBody, form: 'text', gate: 'http-routes' },
-  timeout: { field: 'timeoutMs', parse: parseTimeout, form: 'duration', gate: 'http-routes' },
+  'max-body': { field: 'maxBodyBytes', parse: parseMaxBody, form: 'text' },
+  timeout: { field: 'timeoutMs', parse: parseTimeout, form: 'duration' },
   certificate: {
     field: 'certificateSecret',
     parse: parseCertificate,
     form: 'secret',
-    gate: 'http-routes',
   },
   'request-headers': {
     field: 'requestHeaders',
     parse: (text) => mapList(parseHeaderChanges(text), (requestHeaders) => ({ requestHeaders })),
     form: 'headers',
-    gate: 'route-options',
   },
   'response-headers': {
     field: 'responseHeaders',
     parse: (text) => mapList(parseHeaderChanges(text), (responseHeaders) => ({ responseHeaders })),
     form: 'headers',
-    gate: 'route-options',
   },
-  hsts: { field: 'hsts', parse: parseHsts, form: 'text', gate: 'route-options' },
+  hsts: { field: 'hsts', parse: parseHsts, form: 'text' },
   'cors-origins': {
     field: 'corsOrigins',
     parse: parseOrigins,
     form: 'list',
-    gate: 'route-options',
   },
   'cors-methods': {
     field: 'corsMethods',
     parse: (text) =>
       mapList(parseNames(text.toUpperCase(), 'GET or PUT'), (corsMethods) => ({ corsMethods })),
     form: 'list',
-    gate: 'route-options',
   },
   'cors-headers': {
     field: 'corsHeaders',
     parse: (text) => mapList(parseNames(text, 'Content-Type'), (corsHeaders) => ({ corsHeaders })),
     form: 'list',
-    gate: 'route-options',
   },
   'cors-expose-headers': {
     field: 'corsExposeHeaders',
     parse: (text) =>
       mapList(parseNames(text, 'ETag'), (corsExposeHeaders) => ({ corsExposeHeaders })),
     form: 'list',
-    gate: 'route-options',
   },
   'cors-credentials': {
     field: 'corsCredentials',
     parse: flagParser((corsCredentials) => ({ corsCredentials })),
     form: 'flag',
-    gate: 'route-options',
   },
   'cors-max-age': {
     field: 'corsMaxAgeMs',
     parse: parseCorsMaxAge,
     form: 'duration',
-    gate: 'route-options',
   },
   'redirect-to': {
     field: 'redirectTo',
     parse: parseRedirectTo,
     form: 'text',
-    gate: 'route-options',
   },
   'strip-prefix': {
     field: 'stripPrefix',
     parse: parseStripPrefix,
     form: 'text',
-    gate: 'route-options',
   },
   compress: {
     field: 'compress',
     parse: flagParser((compress) => ({ compress })),
     form: 'flag',
-    gate: 'route-options',
   },
   'rate-limit': {
     field: 'rateLimit',
     parse: parseRateLimit,
     form: 'text',
-    gate: 'route-options',
     isGuard: true,
   },
   'forward-auth': {
     field: 'forwardAuth',
     parse: parseForwardAuth,
     form: 'service-url',
-    gate: 'route-options',
     isGuard: true,
   },
   'forward-auth-headers': {
     field: 'forwardAuthHeaders',
     parse: parseForwardAuthHeaders,
     form: 'list',
-    gate: 'route-options',
   },
-  probe: { field: 'probe', parse: parseProbe, form: 'text', gate: 'route-probes' },
-  queue: { field: 'queue', parse: parseQueue, form: 'text', gate: 'route-queues' },
+  probe: { field: 'probe', parse: parseProbe, form: 'text' },
+  queue: { field: 'queue', parse: parseQueue, form: 'text' },
   internal: {
     field: 'internal',
     parse: flagParser((internal) => ({ internal })),
     form: 'flag',
-    gate: 'internal-routes',
   },
 } as const satisfies Record<string, { [F in OptionField]: Option<F> }[OptionField]>;
 

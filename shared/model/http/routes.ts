@@ -7,7 +7,7 @@ import { forwardAuthConflicts } from './forward-auth.ts';
 import { type HttpRoute, ROUTE_DEFAULTS } from './http-route.ts';
 import { internalConflicts, type OptionLabel, withInternalDefaults } from './internal-routes.ts';
 import { optionConflicts } from './option-conflicts.ts';
-import { isRouteOption, ROUTE_OPTIONS, type RouteGate, type RouteOption } from './route-options.ts';
+import { isRouteOption, ROUTE_OPTIONS, type RouteOption } from './route-options.ts';
 
 export const DEFAULT_ROUTE = 'default';
 export const ROUTE_NAME = /^[a-z0-9][a-z0-9_-]{0,31}$/;
@@ -50,19 +50,6 @@ export function splitRouteLabel(label: string): { name: string | undefined; opti
   const key = label.slice(HTTP_PREFIX.length);
   const dot = key.lastIndexOf('.');
   return { name: dot < 0 ? undefined : key.slice(0, dot), option: key.slice(dot + 1) };
-}
-
-/**
- * Returns the version gates that the routes need. An option counts even with its default value, because an older node
- * ignores all routes of a service that has an unknown label.
- */
-export function routeGates(labels: Labels): RouteGate[] {
-  if (routesOf(labels).length === 0) return [];
-  const gates = Object.keys(labels).flatMap((label) => {
-    const { option } = splitRouteLabel(label);
-    return label.startsWith(HTTP_PREFIX) && isRouteOption(option) ? ROUTE_OPTIONS[option].gate : [];
-  });
-  return [...new Set(gates)];
 }
 
 /** Returns the names of the secrets that the routes use. */

@@ -56,8 +56,7 @@ export async function reviewEdit(
   keepData = false,
 ): Promise<EditReview> {
   const { specs, networks } = edit;
-  // Managers that do not check plans reject the fields.
-  const { facts, ...check } = await withOverrides(edit.ownVolumes ? OVERRIDES : [], (allowed) =>
+  const { facts, ...check } = await withOverrides(OVERRIDES, (allowed) =>
     checkEdit(api, edit, { ...allowed, keepData }),
   );
   const { findings } = await readPlan(api, {
@@ -88,7 +87,7 @@ function fieldsOf(
   { ownVolumes }: Submission,
   { allowDestructive = false, allowDowntime, allowSharedVolumes, keepData, findings }: Choices,
 ) {
-  const plan = ownVolumes && { ownVolumes, allowDestructive, keepData, findings, isEdit: true };
+  const plan = { ownVolumes, allowDestructive, keepData, findings, isEdit: true };
   return { allowDowntime, allowSharedVolumes, plan };
 }
 

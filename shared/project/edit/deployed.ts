@@ -12,14 +12,12 @@ import { isTree, type Tree } from '../compose/reader.ts';
 import { writeStack } from '../compose/write-stack.ts';
 import { liveSpecs } from '../preview/io/rollback.ts';
 import type { ClusterApi } from '../steps/apply.ts';
-import { clusterFeatures } from '../steps/check-steps.ts';
 import { followedBranch, stackPath } from '../steps/release.ts';
 import { clusterVolumesIn } from '../steps/volume-steps.ts';
 import { type Source, sourceWith } from './source.ts';
 
 export type Deployed = Readonly<{
   stack: string;
-  features: ReadonlySet<string>;
   newest: ReleaseJson | undefined;
   /** The release that the stack runs, with its specs. It is the newest one, unless its services have rolled back. */
   release: ReleaseJson | undefined;
@@ -35,7 +33,6 @@ export type Deployed = Readonly<{
 }>;
 
 export async function readDeployed(api: ClusterApi, stack: string): Promise<Deployed> {
-  const features = await clusterFeatures(api);
   const [[newest, release], live, networks, secret, config, { Volumes }, git] = await Promise.all([
     readReleases(api, stack),
     liveSpecs(api, stack),
@@ -43,11 +40,10 @@ export async function readDeployed(api: ClusterApi, stack: string): Promise<Depl
     api.get<FileJson[]>('/secrets'),
     api.get<FileJson[]>('/configs'),
     api.get<{ Volumes: VolumeJson[] }>('/volumes'),
-    features.has('git-sources') ? followedBranch(api, stack) : undefined,
+    followedBranch(api, stack),
   ]);
   return {
     stack,
-    features,
     newest,
     release,
     live,

@@ -64,10 +64,10 @@ export type PreparedEdit = Readonly<{
   pendingValues?: Generation['pending'];
   /** The findings that do not follow from the services. */
   valueFindings?: readonly Finding[];
-  /** The source to store. Absent if the cluster cannot store it. */
-  source: Source | undefined;
-  /** The cluster volumes that the files declare as their own. Undefined unless the managers check plans. */
-  ownVolumes: readonly string[] | undefined;
+  /** The source to store. */
+  source: Source;
+  /** The cluster volumes that the files declare as their own. */
+  ownVolumes: readonly string[];
   /** The stack's services before and after the steps, and the names of the networks by id. */
   specs: Readonly<Record<'before' | 'after', readonly ServiceSpecJson[]>>;
   networks: ReadonlyMap<string, string>;
@@ -140,7 +140,7 @@ export class EditPreparer {
   }
 
   async #prepare(draft: Source): Promise<EditResult> {
-    const { stack, features, files: objects } = this.#deployed;
+    const { stack, files: objects } = this.#deployed;
     this.#values ??= await readValues(this.#api, stack);
     const values = this.#values;
     const { source, generation, notes } = completeSource(
@@ -188,7 +188,7 @@ export class EditPreparer {
     if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
     const volumes = volumeSteps(after.volumes, this.#deployed.volumes);
     const { live } = this.#deployed;
-    const replicated = { stack, project: edited.project, services: after.services, live, features };
+    const replicated = { stack, project: edited.project, services: after.services, live };
     const replication = await replicationSteps(this.#api, replicated);
     if (replication.conversions.length > 0) {
       const converted = replication.conversions.map(({ Volume }) => Volume).join(', ');
@@ -224,8 +224,8 @@ export class EditPreparer {
         services: edited.stack.services,
         files: files.contents,
       }),
-      source: features.has('stack-sources') ? withFileKinds(source, read.composeFiles) : undefined,
-      ownVolumes: features.has('release-plans') ? after.volumes.map(({ Name }) => Name) : undefined,
+      source: withFileKinds(source, read.composeFiles),
+      ownVolumes: after.volumes.map(({ Name }) => Name),
       specs: { before: this.#deployed.live, after: services.specs },
       networks: this.#deployed.networks,
       difference: specDifference(
@@ -256,7 +256,7 @@ export class EditPreparer {
   }
 
   #clusterNotes(project: Project): string[] {
-    const { stack, features, release } = this.#deployed;
+    const { stack, release } = this.#deployed;
     const rolledBack = release?.RolledBack ?? [];
     const pending = this.#pending
       .flatMap(({ Name }) => (rolledBack.includes(Name) ? [] : Name))
@@ -269,10 +269,8 @@ export class EditPreparer {
         `release ${release?.Number} has not applied its changes to ${pending}, so they are included`,
       built &&
         `these services keep their built images, also if you change a build argument: ${built}`,
-      !features.has('stack-sources') &&
-        'the files and variables are not stored until all managers are upgraded',
     ];
-    return notes.filter((note) => typeof note === 'string').filter(Boolean);
+    return notes.filter(Boolean);
   }
 
   /** An existing service keeps the meaning with which its file was written. */
@@ -316,7 +314,7 @@ export class EditPreparer {
     { source, project }: Version,
     versions: ReadonlyMap<string, string>,
   ): Promise<ConvertedStack> {
-    const { stack, features } = this.#deployed;
+    const { stack } = this.#deployed;
     const live = this.#specs;
     const directory = source.Directory;
     this.#converter ??= new StackConverter(this.#api, {
@@ -334,7 +332,7 @@ export class EditPreparer {
     const converted = await this.#converter.convert(project, conversion);
     return {
       ...converted,
-      ...withLiveSettings(withFileVersions(converted, versions), live, features),
+      ...withLiveSettings(withFileVersions(converted, versions), live),
     };
   }
 

@@ -133,7 +133,7 @@ type Fields = {
     services: readonly string[];
     files: readonly string[];
     nodes: readonly string[];
-    cause: 'file' | 'database' | 'outdated-node';
+    cause: 'file' | 'database';
     choice?: 'keep' | 'overwrite';
   };
   /** The files of a deployed bind cannot be read. Without `isKept`, the release is refused. */

@@ -98,8 +98,6 @@ const CONFLICTS: Readonly<
   file: (files, nodes) => `both the project and the tasks on ${nodes} have changed ${files}`,
   database: (files, nodes) =>
     `the project has changed files in ${files}, where a database has its data on ${nodes}`,
-  'outdated-node': (files, nodes) =>
-    `the project has changed files in ${files}, to which tasks have written on ${nodes}. A node before version 0.7.0 cannot update single files`,
 };
 
 const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => string } = {
@@ -256,8 +254,6 @@ export function conflictRemedy(finding: Finding<'bind-conflict' | 'bind-unshippe
   const path = second === undefined && /^[\w./-]+$/.test(only) ? only : 'PATH';
   const keep = `run the command with --keep-file ${path}`;
   if (cause === undefined) return `To deploy with the files that the volume has, ${keep}`;
-  if (cause === 'outdated-node')
-    return `Upgrade that node. To deploy without these changes, ${keep}`;
   if (cause === 'database')
     return `Shoal never merges such a directory, so mount the changed files from another one. To deploy without these changes, ${keep}`;
   return `To keep the tasks' version, ${keep}. To replace it with the project's, use --overwrite-file ${path}${path === 'PATH' ? '. PATH is a file or a directory around it' : ''}`;

@@ -5,7 +5,6 @@ import { formatBinarySize } from '../../docker/size.ts';
 import { messageOf } from '../../errors.ts';
 import { statusOfError } from '../resolve/client.ts';
 import type { ClusterApi } from '../steps/apply.ts';
-import { clusterFeatures } from '../steps/check-steps.ts';
 import { followedBranch, stackPath } from '../steps/release.ts';
 
 export function ownVolumes({ Volumes }: StackDataJson): StackVolumeJson[] {
@@ -19,11 +18,10 @@ export async function historyLines(api: ClusterApi, stack: string): Promise<stri
     const releases = await api.get<ReleaseJson[]>(path);
     const [newest] = releases;
     if (newest === undefined) return [];
-    const [{ Source, SourceWithheld }, features] = await Promise.all([
+    const [{ Source, SourceWithheld }, git] = await Promise.all([
       api.get<ReleaseJson>(`${path}/${newest.Number}?source=1`),
-      clusterFeatures(api),
+      followedBranch(api, stack),
     ]);
-    const git = features.has('git-sources') ? await followedBranch(api, stack) : undefined;
     const files = Object.keys({ ...Source?.Files, ...Source?.EnvFiles });
     const variables = Object.keys(Source?.Variables ?? {});
     const parts = [

@@ -7,7 +7,6 @@ import { viewOfJson } from '../plan/json-view.ts';
 import { planChanges, storageInQuestion } from '../plan/plan.ts';
 import { replacedServices, withAnonymousVolumes } from '../plan/written-files.ts';
 import type { ClusterApi } from '../steps/apply.ts';
-import { clusterFeatures } from '../steps/check-steps.ts';
 import { checkRelease } from '../steps/release.ts';
 import type { Step } from '../steps/steps.ts';
 import { readContainerFacts } from './read-facts.ts';
@@ -39,7 +38,7 @@ async function storageFacts(api: ClusterApi, scalings: readonly Scaling[]): Prom
   const open = scalings.filter(
     (one) => stackOf(one) !== '' && storageInQuestion(transitionOf([one])).length > 0,
   );
-  if (open.length === 0 || !(await clusterFeatures(api)).has('release-plans')) return {};
+  if (open.length === 0) return {};
   const checks = [...Map.groupBy(open, stackOf)].map(([stack, own]) => {
     const steps = own.map(
       ({ spec, mode }): Step => ({

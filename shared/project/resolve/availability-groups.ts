@@ -86,15 +86,3 @@ function isServerWithData(spec: ServiceSpecJson): boolean {
   if (spec.Mode.ReplicatedJob || spec.Mode.GlobalJob) return false;
   return mountsOf(spec).some((mount) => isPersistentMount(mountOfJson(mount)));
 }
-
-/** Throws if a service is in an availability group, and a manager would ignore that. `features` are the open version gates. */
-export function checkGroupSupport(
-  services: readonly ServiceSpecJson[],
-  features: ReadonlySet<string>,
-): void {
-  const member = services.find(isMember);
-  if (member === undefined || features.has('availability-groups')) return;
-  throw new Error(
-    `cannot use availability groups: ${member.Name} is in one, but not all managers run Shoal 0.5.0 or later; upgrade them first`,
-  );
-}

@@ -107,7 +107,7 @@ function planUpdate(
     const fact = { check: 'bind-conflicts', source, reason: unchecked.join(', ') } as const;
     for (const service of services) findings.push({ code: 'unchecked', service, ...fact });
   }
-  const Nodes = relevant.flatMap(({ nodeId }) => nodeId || []);
+  const Nodes = relevant.map(({ nodeId }) => nodeId);
   // A strict preparation that no release consumes could fail a later restart.
   const Strict = secret !== deployed || stale.length > 0;
   const isNeeded =

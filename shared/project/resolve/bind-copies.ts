@@ -11,12 +11,10 @@ import { messageOf } from '../../errors.ts';
 import { databaseOf } from '../../model/service/database-of.ts';
 import { dataPathsIn } from '../../model/volume/database-paths.ts';
 import { bindVolumeName } from '../../model/volume/derived-volumes.ts';
-import { CONTENT_PATH } from '../../shipped/archive.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
 import { mountsOf, recordsOf } from './bind-records.ts';
 import { type BindCopies, statusOfError } from './client.ts';
-import { lookUpSources } from './source-lookup.ts';
 
 /** A version of the files of a source, and what its volume has on the nodes. */
 export type BindUpdate = BindCopies &
@@ -85,22 +83,17 @@ export async function compareCopies(
   stack: string,
   request: BindCompareJson,
 ): Promise<BindCopies> {
-  let nodes: readonly NodeBindCopyJson[] | undefined;
+  let nodes: readonly NodeBindCopyJson[];
   try {
     nodes = (await api.post<BindCopiesJson>(`${stackPath(stack)}/binds/compare`, request)).Nodes;
   } catch (error) {
     if (typeof statusOfError(error) !== 'number') throw error;
-    if (statusOfError(error) !== 404) return { copies: [], unchecked: [messageOf(error)] };
+    return { copies: [], unchecked: [messageOf(error)] };
   }
-  const outdated = nodes?.filter(({ Copy }) => Copy.State === 'outdated').map(({ ID }) => ID);
-  const older =
-    outdated?.length === 0
-      ? undefined
-      : await olderCopies(api, bindVolumeName(stack, request.Source), outdated);
   // A copy that no task uses is a leftover if another one is in use.
-  const isUsed = nodes?.some(({ Copy }) => Copy.InUse);
-  const isLeftover = (inUse: boolean | undefined): boolean => inUse === false && isUsed === true;
-  const copies = (nodes ?? [])
+  const isUsed = nodes.some(({ Copy }) => Copy.InUse);
+  const isLeftover = (inUse: boolean | undefined): boolean => inUse === false && isUsed;
+  const copies = nodes
     .filter(({ Copy }) => Copy.State === 'compared')
     .map(({ ID, Hostname, Copy: { InUse, Changes = 0, Conflicts = [] } }) => ({
       nodeId: ID,
@@ -114,54 +107,16 @@ export async function compareCopies(
         isKept: Kept,
       })),
     }));
-  const unchecked = (nodes ?? []).flatMap(({ Hostname, Copy }) => {
+  const unchecked = nodes.flatMap(({ Hostname, Copy }) => {
     const problem = problemOf(Copy);
     return problem === undefined || isLeftover(Copy.InUse) ? [] : `${Hostname} (${problem})`;
   });
-  return {
-    copies: [...copies, ...(older?.copies ?? [])],
-    unchecked: [...unchecked, ...(older?.unchecked ?? [])],
-  };
+  return { copies, unchecked };
 }
 
 function problemOf({ State, Problem }: BindCopyJson): string | undefined {
   if (State === 'unknown-version') return 'it has no record of those files';
   return State === 'unchecked' ? (Problem ?? 'no reason was given') : undefined;
-}
-
-/** Returns the copies on the nodes that update a volume only as a whole. Without `ids`, the manager is such a node. */
-async function olderCopies(
-  api: Api,
-  volume: string,
-  ids: readonly string[] | undefined,
-): Promise<BindCopies> {
-  const found = await lookUpSources(api, [volume]);
-  const Nodes = found.Nodes ?? found.VolumeNodes;
-  if (Nodes === undefined)
-    return {
-      copies: [],
-      unchecked: ['nodes before version 0.7.0, which apply no file to a written volume'],
-    };
-  const nodes = Nodes.filter(({ ID }) => ids?.includes(ID) ?? true).map((node) => ({
-    ...node,
-    state: node.Sources[volume] ?? 'unknown',
-  }));
-  const whole = { path: CONTENT_PATH, kind: 'outdated-node', isKept: false } as const;
-  return {
-    copies: nodes
-      .filter(({ state }) => state === 'written' || state === 'present')
-      .map(({ ID, Hostname, state }) => ({
-        nodeId: '',
-        hostname: Hostname || ID,
-        isInUse: false,
-        isLeftover: false,
-        changes: state === 'written' ? 0 : 1,
-        conflicts: state === 'written' ? [whole] : [],
-      })),
-    unchecked: nodes
-      .filter(({ state }) => state === 'unknown')
-      .map(({ Hostname, Problem = 'the lookup failed' }) => `${Hostname} (${Problem})`),
-  };
 }
 
 /**

@@ -111,7 +111,6 @@ function decide(
   // An empty directory that stands in for a missing host path holds nothing, so the path replaces it once it exists.
   if (recorded === undefined || !isOfProject(bind)) {
     if (having.length > 0 && !prefersProject) return onHost(bind, path, having, nodes);
-    if (nodes?.some(({ Outdated }) => Outdated)) return { source, kind: 'host', path };
     if (recorded === undefined && having.length === 0) checkMissing(bind, nodes);
   }
   const isShipped = isOfProject(bind) && bind.existsLocally;

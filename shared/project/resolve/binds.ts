@@ -1,4 +1,3 @@
-import type { BindSourcesJson } from '../../docker/api/bind-sources.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { NodeJson } from '../../docker/api/swarm.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
@@ -36,7 +35,7 @@ import {
 } from './place-groups.ts';
 import { type BindReplacements, volumesBelow, withBinds } from './replace-binds.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf, withUpdate } from './shipments.ts';
-import { lookUpSources } from './source-lookup.ts';
+import { type FoundSources, lookUpSources } from './source-lookup.ts';
 import type { SummaryLine } from './summary-line.ts';
 
 /** The changes that a deployment makes for the binds and the shared storage of its services. */
@@ -63,7 +62,7 @@ export class StackBinds {
   readonly #stack: string;
   readonly #directory: string;
   readonly #files: BindFiles;
-  readonly #lookups = new Map<string, Promise<BindSourcesJson>>();
+  readonly #lookups = new Map<string, Promise<FoundSources>>();
   readonly #shipments = new Map<string, Promise<Shipment>>();
 
   /** `directory` is the project's directory. */
@@ -110,11 +109,10 @@ export class StackBinds {
       `volume ${volume}`;
     const groupInputs = { stack, services, live, joins, isHeld, describe };
     const sets = sharingOf(groupInputs);
-    const canGroup = sets.length > 0 && (await this.#lookUp([])).Features.includes('volume-copies');
-    const needsNodes = canGroup || namedNodeOf(services) !== undefined;
+    const needsNodes = sets.length > 0 || namedNodeOf(services) !== undefined;
     const nodes = needsNodes ? await this.#engine.get<NodeJson[]>('/nodes') : [];
     checkNamedNode(services, nodes);
-    const groups = withGroups(groupInputs, sets, canGroup ? nodes : undefined);
+    const groups = withGroups(groupInputs, sets, nodes);
     const storage = {
       shipments: bound.shipments,
       adoptions: await withGroupVolumes(this.#engine, existing.adoptions, groups.services, live),
@@ -152,11 +150,6 @@ export class StackBinds {
       ]),
       ...sources.flatMap(enclosingSources).map((source) => bindVolumeName(stack, source)),
     ]);
-    if (!found.Features.includes('stack-binds')) {
-      const paths = sources.map(({ path }) => path).join(', ');
-      const note = `not all managers are upgraded, so these bind sources must exist on the nodes: ${paths}`;
-      return { ...unchanged, notes: [note] };
-    }
     const facts = { stack, directory, records, nodes: found.Nodes };
     const decisions = decideBinds(sources, facts);
     const byPath = new Map(sources.map(({ source, path }) => [path, decisions.get(source)]));
@@ -233,7 +226,7 @@ export class StackBinds {
     };
   }
 
-  #lookUp(sources: readonly string[]): Promise<BindSourcesJson> {
+  #lookUp(sources: readonly string[]): Promise<FoundSources> {
     const sorted = [...new Set(sources)].sort();
     return once(this.#lookups, sorted, () => lookUpSources(this.#engine, sorted));
   }
@@ -340,7 +333,6 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
         `${source} stays the host path ${decision.path}, where it was first deployed. To use ${path}, move the directory there on its node and deploy again`,
       ];
     }
-    const outdated = (facts.nodes ?? []).filter(({ Outdated }) => Outdated);
     if (having.length > 0 && bind.isOnClient) {
       return [
         `${source} is the path ${path} on ${holders}, and your local files are not used. To deploy them, remove the service and deploy from a directory that no node has. To keep the node's files without this warning, write the absolute path`,
@@ -351,17 +343,11 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
         `${path} does not exist, so a directory is created there: if it is a file, create it first`,
       ];
     if (having.length > 0 || creates) return [];
-    if (outdated.length === 0) {
-      return bind.asksForHostPath && bind.holdsData && !bind.isDeployed
-        ? [
-            `${path} is created on the node of each task, and its data does not follow the task: add a placement constraint, or use the short syntax`,
-          ]
-        : [];
-    }
-    const names = outdated.map(({ Hostname }) => Hostname).join(', ');
-    return [
-      `${source} stays a host path, because it may exist on nodes that are not upgraded: ${names}`,
-    ];
+    return bind.asksForHostPath && bind.holdsData && !bind.isDeployed
+      ? [
+          `${path} is created on the node of each task, and its data does not follow the task: add a placement constraint, or use the short syntax`,
+        ]
+      : [];
   }
   if (facts.records.some((record) => record.source === source)) return [];
   if (kind === 'shipped' && bind.isOnClient && having.length > 0) {

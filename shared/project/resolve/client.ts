@@ -22,18 +22,14 @@ export type LocalFiles = Readonly<{
   omittedLinks: readonly string[];
 }>;
 
-/** A node before version 0.7.0 applies no file to a written volume, which is a conflict of the kind `outdated-node`. */
-type ConflictKind = BindConflictJson['Kind'] | 'outdated-node';
-
 export type BindCopy = Readonly<{
-  /** Empty for a node before version 0.7.0, which takes no decisions. */
   nodeId: string;
   hostname: string;
   isInUse: boolean;
   /** Whether tasks use only other copies. */
   isLeftover: boolean;
   changes: number;
-  conflicts: readonly Readonly<{ path: string; kind: ConflictKind; isKept: boolean }>[];
+  conflicts: readonly Readonly<{ path: string; kind: BindConflictJson['Kind']; isKept: boolean }>[];
 }>;
 
 /** `copies` are those that lack the version. `unchecked` has the reasons why there can be others. */

@@ -1,6 +1,5 @@
 // Finds the volumes that exist before a stack first mounts them, such as those that `docker compose up` created.
 
-import type { BindSourcesJson } from '../../docker/api/bind-sources.ts';
 import type { VolumeJson } from '../../docker/api/engine.ts';
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { ShoalError } from '../../errors.ts';
@@ -9,6 +8,7 @@ import { hasCacheVolumes } from '../../model/volume/classify.ts';
 import { hasOneNode } from '../compose/one-task.ts';
 import { mountsOf } from './bind-records.ts';
 import type { ClusterReader } from './client.ts';
+import type { FoundSources } from './source-lookup.ts';
 import type { SummaryLine } from './summary-line.ts';
 import { readLocations } from './volume-locations.ts';
 
@@ -46,7 +46,7 @@ export async function findExistingVolumes(
   engine: ClusterReader,
   services: readonly ServiceSpecJson[],
   live: readonly ServiceSpecJson[],
-  lookUp: (names: readonly string[]) => Promise<BindSourcesJson>,
+  lookUp: (names: readonly string[]) => Promise<FoundSources>,
 ): Promise<ExistingVolumes> {
   const deployed = mountSourcesOf(live);
   const uses = services.flatMap((spec) =>
@@ -59,7 +59,7 @@ export async function findExistingVolumes(
   const unplaced: UnplacedVolume[] = [];
   if (byVolume.size === 0) return { adoptions, unplaced, summary, notes };
   const found = await lookUp([...byVolume.keys()]);
-  const { Features, VolumeNodes, RecordedVolumes = [], Nodes = VolumeNodes ?? [] } = found;
+  const { VolumeNodes, RecordedVolumes = [], Nodes = VolumeNodes ?? [] } = found;
   // Reading and recording the node of a volume require the hosts permission.
   const usesHosts = VolumeNodes === undefined;
   const isRecorded = async (volume: string) =>
@@ -82,10 +82,10 @@ export async function findExistingVolumes(
       notes.push(text);
       if (canHideData) unplaced.push({ volume, text });
     };
-    if (!Features.includes('volume-copies') || !all.every(({ spec }) => staysWithVolume(spec))) {
+    if (!all.every(({ spec }) => staysWithVolume(spec))) {
       if (having.length === Nodes.length) continue;
       const isCache = all.every(({ spec }) => hasCacheVolumes(spec.Labels ?? {}));
-      const isKnown = Features.includes('volume-copies') && (await isRecorded(volume));
+      const isKnown = await isRecorded(volume);
       warn(
         `${where}, and a task on another node starts with an empty volume`,
         !isCache && !isKnown,

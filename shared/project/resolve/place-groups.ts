@@ -113,12 +113,12 @@ function isNodeLocal({ VolumeOptions }: MountJson): boolean {
 
 /**
  * Returns the services with the labels and constraints of their groups. `summary` describes the groups, and `separate`
- * has the sets that cannot be a group. `nodes` is undefined if the managers do not support groups.
+ * has the sets that cannot be a group.
  */
 export function withGroups(
   inputs: GroupInputs,
   sets: readonly Sharing[],
-  nodes: readonly NodeJson[] | undefined,
+  nodes: readonly NodeJson[],
 ) {
   const grouped = new Map<string, ServiceSpecJson>();
   const names = new Set<string>();
@@ -127,7 +127,7 @@ export function withGroups(
     const obstacle = obstacleTo(members, inputs, nodes);
     if (obstacle !== undefined) {
       if (isSingleGroup(members)) throw new PlaceError(SINGLE_NODE_KEY, obstacle);
-      if (isOnOneNode(members, nodes ?? [])) continue;
+      if (isOnOneNode(members, nodes)) continue;
       separate.push({ members, shared, obstacle });
       continue;
     }
@@ -180,14 +180,13 @@ const textOf = (shared: readonly Shared[]) => shared.map(({ text }) => text).joi
 function obstacleTo(
   members: readonly ServiceSpecJson[],
   { isHeld }: GroupInputs,
-  nodes: readonly NodeJson[] | undefined,
+  nodes: readonly NodeJson[],
 ): string | undefined {
   const spread = members.find((spec) => !hasOneNode(spec));
   if (spread !== undefined) return `${spread.Name} can have tasks on several nodes`;
   const held = members.find(({ Name }) => isHeld(Name));
   if (held !== undefined && !isSingleGroup(members))
     return `${held.Name} keeps its placement until you use --accept-changes`;
-  if (nodes === undefined) return 'not all managers are upgraded';
   if (new Set(members.flatMap(({ Labels }) => Labels?.[PLACE_GROUP_LABEL] ?? [])).size > 1)
     return `they have different values of ${PLACE_GROUP_LABEL}`;
   const all = new Set(members.flatMap(constraintsOf));

@@ -42,8 +42,6 @@ export type ReplicationInput = Readonly<{
   services: readonly ServiceSpecJson[];
   /** The running services, as the managers store them. */
   live: readonly ServiceSpecJson[];
-  /** The cluster's open version gates. */
-  features: ReadonlySet<string>;
 }>;
 
 type Added = Readonly<{
@@ -86,7 +84,7 @@ export async function replicationSteps(
   const wanted = choices.filter(({ name, exception }) => !exception && !existing.has(name));
   if (wanted.length === 0) return { steps, conversions, names, findings };
 
-  checkCluster(input, nodes);
+  checkCluster(nodes);
   const added = await findData(api, input, wanted, findings);
   for (const { choice, isConverted, ...size } of added) {
     const { name: volume, services: users } = choice;
@@ -107,7 +105,7 @@ function isRequested({ isOn, volumes, mounts }: ReplicateSettings): boolean {
 /** Reports whether the file mounts a volume of `x-replicate` that no running service shows, as after `stack rm`. */
 async function hasKeptVolume(
   api: ClusterReader,
-  { services, live, features }: ReplicationInput,
+  { services, live }: ReplicationInput,
 ): Promise<boolean> {
   const volumesOf = (specs: readonly ServiceSpecJson[]) =>
     new Set(
@@ -119,17 +117,15 @@ async function hasKeptVolume(
     );
   const mounted = volumesOf(live);
   const added = [...volumesOf(services)].filter((name) => !mounted.has(name));
-  if (added.length === 0 || !features.has('volume-conversion')) return false;
+  if (added.length === 0) return false;
   const { Volumes } = await api.get<{ Volumes: VolumeJson[] }>('/volumes');
   return clusterVolumesIn(Volumes).some(
     ({ Name, Labels }) => added.includes(Name) && isAutoReplicated(Labels),
   );
 }
 
-function checkCluster({ features }: ReplicationInput, nodes: readonly NodeJson[]): void {
-  const refusal = features.has('volume-conversion')
-    ? managersRefusal(nodes.filter(({ ManagerStatus }) => ManagerStatus).length)
-    : 'x-replicate requires Shoal 0.5.0 on all managers: run "shoal cluster upgrade"';
+function checkCluster(nodes: readonly NodeJson[]): void {
+  const refusal = managersRefusal(nodes.filter(({ ManagerStatus }) => ManagerStatus).length);
   if (refusal !== undefined) throw new ShoalError('failed-precondition', refusal);
 }
 

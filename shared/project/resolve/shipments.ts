@@ -105,11 +105,8 @@ export async function withUpdate(
     entries,
   );
   const deployed = before.secret;
-  // An older node does not report the version that it has.
-  const copies = found.copies.filter(({ nodeId }) => nodeId !== '' || secret !== deployed);
   const update = {
     ...found,
-    copies,
     source,
     secret,
     deployed,
@@ -120,8 +117,8 @@ export async function withUpdate(
   const isFutile = ({ changes, conflicts }: BindCopy) =>
     changes === 0 &&
     conflicts.length > 0 &&
-    conflicts.every(({ kind }) => kind === 'shipped-database' || kind === 'outdated-node');
-  const relevant = copies.filter(({ isLeftover }) => !isLeftover);
+    conflicts.every(({ kind }) => kind === 'shipped-database');
+  const relevant = found.copies.filter(({ isLeftover }) => !isLeftover);
   const isKept =
     relevant.length > 0 &&
     relevant.every(isFutile) &&

@@ -3,16 +3,18 @@ import {
   MAX_BIND_SOURCES,
   type NodeSourcesJson,
 } from '../../docker/api/bind-sources.ts';
-import { type ClusterReader, statusOfError } from './client.ts';
+import type { ClusterReader } from './client.ts';
 
 /** Keeps a request below the server's limit for the size of HTTP headers. */
 const MAX_QUERY_CHARS = 8_000;
 
-/** Asks a manager which nodes have the given paths and volumes. An older manager counts as supporting no feature. */
+export type FoundSources = Omit<BindSourcesJson, 'Features'>;
+
+/** Asks a manager which nodes have the given paths and volumes. */
 export async function lookUpSources(
   engine: ClusterReader,
   sources: readonly string[],
-): Promise<BindSourcesJson> {
+): Promise<FoundSources> {
   let batch: string[] = [];
   const batches = [batch];
   for (const source of sources) {
@@ -25,17 +27,11 @@ export async function lookUpSources(
     batch.push(parameter);
   }
   const responses: BindSourcesJson[] = [];
-  try {
-    for (const each of batches)
-      responses.push(await engine.get(`/cluster/bind-sources?${each.join('&')}`));
-  } catch (error) {
-    if (statusOfError(error) === 404) return { Features: [] };
-    throw error;
-  }
+  for (const each of batches)
+    responses.push(await engine.get(`/cluster/bind-sources?${each.join('&')}`));
   const Nodes = merged(responses.flatMap((one) => one.Nodes ?? []));
   const VolumeNodes = merged(responses.flatMap((one) => one.VolumeNodes ?? []));
   return {
-    Features: responses[0]?.Features ?? [],
     ...(responses[0]?.Nodes && { Nodes }),
     ...(VolumeNodes.length > 0 && {
       VolumeNodes,

@@ -24,11 +24,9 @@ export type ReleaseRequest = Readonly<{
   /** The services that must be ready, in addition to the changed ones. */
   services: readonly string[];
   needs: readonly Need[];
-  /** The files to store with the release. The cluster must have the feature `stack-sources`. */
+  /** The files to store with the release. */
   source?: StackSourceJson | undefined;
-  /** The cluster must have the feature `release-conversions`, unless the list is empty. */
   conversions?: readonly VolumeContentJson[];
-  /** The cluster must have the feature `release-verdicts`, unless the list is empty. */
   skipped?: readonly SkippedInput[];
   /** The number of the release that the steps were computed from, or 0. The managers refuse the request after a later one. */
   afterRelease?: number | undefined;
@@ -38,13 +36,12 @@ export type ReleaseRequest = Readonly<{
   atomic?: boolean | undefined;
   allowDowntime?: boolean | undefined;
   allowSharedVolumes?: boolean | undefined;
-  /** Set only if the cluster has the feature `release-plans`, because older daemons reject these fields. */
   plan?: PlanFields | undefined;
   /** If undefined, the managers use a default that leaves time for the `pre_start` steps. */
   timeoutMs?: number | undefined;
   /** 0 makes the stack permanent. If undefined, the stack keeps its expiry. */
   expiresInMs?: number | undefined;
-  /** With `expiresInMs`, the expiry also deletes the stack's own volumes. The cluster must have the feature `data-deletion`. */
+  /** With `expiresInMs`, the expiry also deletes the stack's own volumes. */
   expiresVolumes?: boolean | undefined;
   /** Returns the credentials for an image's registry. */
   loginFor?: (image: string) => Promise<string | undefined>;
@@ -53,7 +50,6 @@ export type ReleaseRequest = Readonly<{
 /** The fields with which the managers check a release as the client has. */
 export type PlanFields = Readonly<{
   allowDestructive: boolean;
-  /** Set only if the cluster has the feature `data-carries`. */
   keepData?: boolean | undefined;
   /** The plan that the user has seen. With `keepData`, it names the anonymous volumes that the managers cannot see. */
   findings?: readonly Finding[] | undefined;
@@ -78,7 +74,7 @@ const MAX_LISTED_SERVICES = 3;
 
 export const stackPath = (stack: string): string => `/stacks/${encodeURIComponent(stack)}`;
 
-/** Returns the Git branch that a stack follows. The cluster must have the feature `git-sources`. */
+/** Returns the Git branch that a stack follows. */
 export async function followedBranch(
   api: Pick<ClusterApi, 'get'>,
   stack: string,

@@ -2,21 +2,15 @@ import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.t
 import { IMAGE_VOLUME_LABEL, PLACE_VOLUME_LABEL } from '../../labels/names.ts';
 import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
 
-/** The dashboard cannot import the table of version gates, which depends on Node's types. */
-const GATE = 'volume-copies';
-
 /**
  * Returns the spec of a new service with the policy `follow`, if it mounts a named local volume and sets no policy. The
- * volume of an image does not count, because the user has not asked for it. `features` are the cluster's open version gates.
+ * volume of an image does not count, because the user has not asked for it.
  */
-export function withVolumePolicy(
-  spec: ServiceSpecJson,
-  features: ReadonlySet<string>,
-): ServiceSpecJson {
+export function withVolumePolicy(spec: ServiceSpecJson): ServiceSpecJson {
   const { Labels = {}, Mode, TaskTemplate } = spec;
   const isGlobal = Mode?.Global !== undefined || Mode?.GlobalJob !== undefined;
   const hasData = TaskTemplate.ContainerSpec?.Mounts?.some(isLocalVolume) ?? false;
-  if (!features.has(GATE) || PLACE_VOLUME_LABEL in Labels || isGlobal || !hasData) return spec;
+  if (PLACE_VOLUME_LABEL in Labels || isGlobal || !hasData) return spec;
   return { ...spec, Labels: { ...Labels, [PLACE_VOLUME_LABEL]: 'follow' } };
 }
 
@@ -36,11 +30,10 @@ export function keepingVolumePolicy(
 export function updatingVolumePolicy(
   wanted: ServiceSpecJson,
   live: ServiceSpecJson,
-  features: ReadonlySet<string>,
 ): ServiceSpecJson {
   const kept = keepingVolumePolicy(wanted, live);
   const hadData = live.TaskTemplate.ContainerSpec?.Mounts?.some(isLocalVolume) ?? false;
-  return hadData || !hasComposeLifecycle(live.Labels) ? kept : withVolumePolicy(kept, features);
+  return hadData || !hasComposeLifecycle(live.Labels) ? kept : withVolumePolicy(kept);
 }
 
 function isLocalVolume({ Type = 'volume', Source, VolumeOptions }: MountJson): boolean {

@@ -130,7 +130,7 @@ export function describeHost(index: number): NodeDescription {
     resources: { nanoCpus: 64e9, memoryBytes: 256 * 2 ** 30 },
     features: [...FEATURES],
     plugins: ['Network/overlay', 'Network/bridge', 'Network/host', 'Volume/local', 'Log/json-file'],
-    networkFeatures: ['allow-from', 'bridge', 'node-local', 'ipv6'],
+    networkFeatures: ['ipv6'],
     dataPathAddress: hostAddress(index),
     overlayMtu: 1450,
   });

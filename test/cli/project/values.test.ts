@@ -8,9 +8,7 @@ import { COMMANDS } from '../../../cli/commands/all.ts';
 import { Engine } from '../../../cli/engine/io/engine.ts';
 import { inputsOf } from '../../../cli/project/io/import-values.ts';
 import { projectWithValues } from '../../../cli/project/io/project-values.ts';
-import { updateAction } from '../../../manager/store/tables.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sourceWith } from '../../../shared/project/edit/source.ts';
 import { changeValues, readValues } from '../../../shared/project/values/stored.ts';
 import { EngineHost } from '../../support/engine-host.ts';
@@ -316,21 +314,4 @@ test.serial('stack rm names the followed branch of a stack without services', as
   t.regex(await shoal('', 'stack rm typo'), /FAILED.*"shoal git unfollow --stack typo"/);
   await shoal('', 'git unfollow --stack typo');
   t.regex(await shoal('', 'stack rm typo'), /FAILED.*not found/);
-});
-
-test.serial('nothing is stored or generated while a manager is older', async (t) => {
-  const setFeatures = (features: string[]) => {
-    const node = host.store.get('node', host.self.id);
-    const description = { ...node?.description, features };
-    return host.writer.write([updateAction('node', Node.fromPartial({ ...node, description }))]);
-  };
-  const all = host.store.get('node', host.self.id)?.description?.features ?? [];
-  await setFeatures(all.filter((one) => one !== 'stack-values'));
-  t.teardown(() => setFeatures(all));
-  const directory = clone({ 'compose.yaml': database('old') });
-  t.regex(await shoal(directory, DEPLOY), /FAILED: cannot generate DB_PASSWORD.*upgrade/i);
-  await t.throwsAsync(changeValues(engine, 'old', { Variables: { A: '1' } }), {
-    message: /upgrade/i,
-  });
-  t.is(host.store.byName('service', 'old_db'), undefined);
 });

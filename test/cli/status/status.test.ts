@@ -52,12 +52,8 @@ const status = (facts: Partial<StatusFacts>, Problems: readonly ProblemJson[] = 
 const plain = (...args: Parameters<typeof statusText>) => flatten(statusText(...args));
 const text = (...args: Parameters<typeof status>) => plain(status(...args), Date.parse(NOW));
 
-test('advice leaves a cluster healthy, and an older leader makes its health unknown', (t) => {
+test('advice leaves a cluster healthy, and a missing leader makes its health unknown', (t) => {
   t.is(status({}, [problem('backup-missing', 'info')]).Health, 'healthy');
-  t.like(status({}, [problem('health-unknown', 'warning', 'c')]), {
-    Health: 'unknown',
-    Nodes: [{ Health: 'unknown' }],
-  });
   t.is(status({ isCurrent: false }).Health, 'unknown');
 });
 

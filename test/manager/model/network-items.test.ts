@@ -2,8 +2,7 @@ import test from 'ava';
 import { endpointOf, hostOf, vipOf } from '../../../manager/model/nodes/items.ts';
 import { networkNeeds } from '../../../manager/model/services/network-needs.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { missingCapability } from '../../../shared/version-gates/support.ts';
-import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { missingCapability } from '../../../shared/model/network/capabilities.ts';
 import {
   networkFixture,
   nodeFixture,
@@ -50,15 +49,17 @@ test('network items include both address families, the WireGuard key and the all
   t.is(hostOf(node)?.wireguardKey, 'KEY');
 });
 
-test('a task requires hosts that support all features of its networks and service', async (t) => {
+test('a task requires hosts that support all features of its networks', async (t) => {
   const { store } = await storeFixture({ network: [network], service: [service] });
   const needs = networkNeeds(store, task);
-  t.deepEqual(needs, ['ipv6', 'encrypted', 'allow-from']);
-  const able = (networkFeatures: string[]) =>
-    nodeFixture({ description: { networkFeatures, features: [...FEATURES] } });
-  t.is(missingCapability(able(['allow-from', 'ipv6', 'encrypted']), needs), undefined);
-  t.regex(missingCapability(able(['ipv6', 'allow-from']), needs) ?? '', /install wireguard-tools/);
-  t.regex(missingCapability(nodeFixture(), needs) ?? '', /^cannot use IPv6 networks/);
+  t.deepEqual(needs, ['ipv6', 'encrypted']);
+  const able = (networkFeatures: string[]) => nodeFixture({ description: { networkFeatures } });
+  t.is(missingCapability(able(['ipv6', 'encrypted']), needs), undefined);
+  t.regex(missingCapability(able(['ipv6']), needs) ?? '', /install wireguard-tools/);
+  t.regex(missingCapability(able([]), needs) ?? '', /enable IPv6 in its kernel$/);
+  const joining = { ...able([]), description: undefined };
+  t.regex(missingCapability(joining, needs) ?? '', /has not connected yet/);
+  t.is(missingCapability(joining, []), undefined);
 });
 
 test('a loopback port is not among the ports that older agents publish on all addresses', (t) => {

@@ -220,7 +220,6 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'quorum-at-risk': 'real hosts',
   'no-quorum': 'real hosts',
   'reboot-overdue': { notRun: 'It reboots a host, as test/e2e/maintenance.test.ts does.' },
-  'health-unknown': { notRun: 'It needs a package, as test/e2e/upgrade-plan.test.ts has.' },
   'heartbeat-extended': { notRun: "It repeats the user's command, with its package." },
   'migration-waiting': { notRun: 'It needs a manager of the previous release.' },
   'recovery-unfinished': {

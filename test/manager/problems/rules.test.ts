@@ -266,7 +266,7 @@ const ROWS: readonly (readonly [title: string, objects: Objects, afterMs: number
   ['a route to a closed port', web({ spec: ROUTED }, { status: { ...RUNNING.status, err: 'port 80 is closed', closedPorts: { ports: [80] } } }), MINUTE, /^route-failing critical: .*port 80 is closed$/],
   ['a failed proxy', { ...web({ spec: ROUTED }, RUNNING), node: [host({ proxyProblem: 'port 443 is in use' })] }, MINUTE, /^proxy-failing critical: port 443 is in use$/],
   ['a missing HAProxy without routes', { node: [host({ haproxyProblem: 'missing' })] }, HOUR, NONE],
-  ['routes without a proxy', { ...web({ spec: ROUTED }, RUNNING), node: [host({ features: [] })] }, MINUTE, /^proxy-missing critical.*$/],
+  ['routes without a proxy', { ...web({ spec: ROUTED }, RUNNING), node: [{ ...host(), description: undefined }] }, MINUTE, /^proxy-missing critical.*$/],
   ['new data without a backup', web({ spec: mounting() }, RUNNING), HOUR, /^backup-missing info: no backup covers volume data$/],
   ['old data that the schedule omits', { ...web({ spec: mounting() }, RUNNING), ...scheduled({ volumes: { selected: ['other'] } }) }, 2 * DAY, /^backup-missing warning.*$/],
   ['data that the schedule selects', { ...web({ spec: mounting() }, RUNNING), ...scheduled({ volumes: { all: true } }) }, HOUR, NONE],
@@ -365,16 +365,6 @@ test('a reboot becomes overdue after two weeks, and stays so while the node is d
   t.regex(await after(2 * DAY), /^reboot-overdue warning/);
   await change({ status: { state: NodeState.DOWN } });
   t.regex(await after(2_000), /^reboot-overdue unobserved/m);
-  await end();
-});
-
-test('no problem is stored until the last manager of version 0.1.0 is upgraded', async (t) => {
-  const old = host({ features: [], diskWarning: 'nearly full' }, { managerStatus: {} });
-  const { store, writer, after, end } = await watch({ node: [old] });
-  t.is(await after(HOUR), '');
-  const { description } = host({ diskWarning: 'nearly full' });
-  await writer.write([updateAction('node', { ...(store.get('node', 'h1') ?? old), description })]);
-  t.regex(await after(2_000), /^disk-nearly-full/);
   await end();
 });
 

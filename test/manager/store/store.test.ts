@@ -23,6 +23,7 @@ import {
   StoreSnapshotChunk,
   StoreTransaction,
 } from '../../../shared/gen/shoal/v1/store.ts';
+import { RETIRED_FEATURES } from '../../../shared/version-gates/retired.ts';
 import { settle } from '../../support/manual-clock.ts';
 import {
   clusterFixture,
@@ -502,6 +503,14 @@ test('an entry that was already applied, or that this version does not support, 
   t.throws(() => applyDirect(store, [], { index: 1 }), { instanceOf: RangeError });
   const unknown = StoreTransaction.encode({ id: 'x', atMs: 0, actions: [{ action: undefined }] });
   t.throws(() => store.apply(2, unknown.finish()), { instanceOf: TypeError });
+});
+
+test('an entry can require a retired feature, but an unknown feature is fatal', (t) => {
+  const store = new Store();
+  const requiring = (name: string) => ({ action: { $case: 'require' as const, value: { name } } });
+  applyDirect(store, [...RETIRED_FEATURES.map(requiring), createAction('service', named('web'))]);
+  t.is(store.count('service'), 1);
+  t.throws(() => applyDirect(store, [requiring('teleport')]), { message: /the feature teleport/ });
 });
 
 test('the data of a stored secret or config keeps no other memory alive', (t) => {

@@ -62,11 +62,6 @@ const UNCHANGED: readonly (readonly [string, Change, Partial<Facts>])[] = [
     { sizeBytes: 2, current: ['b'], extended: ['a'] },
     {},
   ],
-  [
-    'let a copy grow alone next to an older version',
-    { sizeBytes: 2, current: ['b'] },
-    { canGrowAlone: () => false },
-  ],
   ['delete a former copy before the new one is current', { current: ['b'], retired: ['c'] }, {}],
 ];
 
@@ -76,7 +71,6 @@ for (const [what, change, facts] of UNCHANGED) {
       isLost: () => false,
       isRemoved: () => false,
       isDue: () => false,
-      canGrowAlone: () => true,
     };
     const none = { claimant: undefined, candidate: () => undefined, newSecret: () => 'new' };
     t.is(plan({ ...RECORD, ...change }, { ...quiet, ...none, ...facts }), undefined);

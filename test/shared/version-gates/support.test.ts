@@ -1,83 +1,69 @@
+import { createHash } from 'node:crypto';
 import test from 'ava';
 import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
+import { RETIRED_FEATURES } from '../../../shared/version-gates/retired.ts';
 import {
   blockingNode,
-  missingCapability,
-  supports,
   unsupportedMessage,
+  usableFeatures,
 } from '../../../shared/version-gates/support.ts';
-import { FEATURES, VERSION_GATES } from '../../../shared/version-gates/table.ts';
+import { FEATURES, gatedFeatures } from '../../../shared/version-gates/table.ts';
 import { nodeFixture } from '../../support/objects.ts';
-import { B03E9246_FEATURES, FEATURES_OF_A48E61F88 } from '../../support/released-features.ts';
+import {
+  addTestGates,
+  ON_ALL_NODES,
+  ON_MANAGERS,
+  PREVIOUS_RELEASE,
+} from '../../support/test-gates.ts';
+
+addTestGates();
 
 const MANAGER = { role: NodeRole.MANAGER };
-const CURRENT = { features: [...FEATURES], shoalVersion: '0.2.0' };
+const current = nodeFixture({ spec: MANAGER, description: { features: [...FEATURES] } });
+const worker = nodeFixture({ description: PREVIOUS_RELEASE });
 
-test('every name that was ever announced is still announced', (t) => {
-  const unreleased: readonly string[] = [
-    'bind-merges',
-    'data-deletion',
-    'fallback-logins',
-    'format-2',
-    'image-checks',
-    'stack-values',
-    'internal-routes',
-    'replica-copies',
-    'job-queues',
-    'release-verdicts',
-    'git-sources',
-    'route-queues',
-  ];
-  t.deepEqual([...FEATURES].sort(), [...FEATURES_OF_A48E61F88, ...unreleased].sort());
-});
-
-test('supports() accepts commit b03e9246 for the features that it has, and faa161a for none', (t) => {
-  const unannounced = ['scheduled-jobs', 'event-sinks', 'backup-schedules', 'image-policy'];
-  t.deepEqual(
-    FEATURES.filter((feature) => supports(B03E9246_FEATURES, feature)).sort(),
-    [...B03E9246_FEATURES, ...unannounced].sort(),
+test('the retired names start with the 84 features of 0.7.0, and no gate reuses one', (t) => {
+  // This is the digest of the sorted keys of the table in that release.
+  const names = RETIRED_FEATURES.slice(0, 84).toSorted().join();
+  t.is(
+    createHash('sha256').update(names).digest('hex'),
+    '2795530ab8fa32c420f64f789d89f8ff11f6b19bf718b4bb315a714aa752ff00',
   );
-  t.false(FEATURES.some((feature) => supports([], feature)));
-});
-
-test('a Raft entry never requires a name that a supporting manager can lack', (t) => {
-  for (const { title, impliedBy, requiredInLog } of Object.values(VERSION_GATES)) {
-    t.false(impliedBy !== undefined && requiredInLog, title);
-  }
+  t.deepEqual(FEATURES, [...new Set([...RETIRED_FEATURES, ...gatedFeatures()])]);
 });
 
 test('blockingNode() considers workers only for a feature that all nodes need', (t) => {
-  const manager = nodeFixture({ spec: MANAGER, description: CURRENT });
-  const worker = nodeFixture();
-  t.is(blockingNode([manager, worker], 'scheduled-jobs'), undefined);
-  t.is(blockingNode([manager, worker], 'image-policy'), worker);
-  t.is(blockingNode([manager, { ...worker, description: undefined }], 'image-policy'), undefined);
+  t.is(blockingNode([current, worker], ON_MANAGERS), undefined);
+  t.is(blockingNode([current, worker], ON_ALL_NODES), worker);
+  t.is(blockingNode([current, { ...worker, description: undefined }], ON_ALL_NODES), undefined);
 });
 
-test('blockingNode() includes a demoted manager, and prefers the leader', (t) => {
-  const demoted = nodeFixture({ managerStatus: { raftId: 'a' } });
-  const leader = nodeFixture({ spec: MANAGER, managerStatus: { raftId: 'b', leader: true } });
-  t.is(blockingNode([demoted], 'users'), demoted);
-  t.is(blockingNode([demoted, leader], 'users'), leader);
+test('blockingNode() includes a demoted manager, and a manager that has never connected', (t) => {
+  const demoted = nodeFixture({ managerStatus: { raftId: 'a' }, description: PREVIOUS_RELEASE });
+  t.is(blockingNode([current, demoted], ON_MANAGERS), demoted);
+  const joining = { ...current, description: undefined };
+  t.is(blockingNode([current, joining], ON_MANAGERS), joining);
+});
+
+test('usableFeatures() has the open gates, and the retired names whatever the nodes have reported', (t) => {
+  t.deepEqual(usableFeatures([current, { ...current, description: undefined }]), FEATURES);
+  const features = usableFeatures([current, worker]);
+  t.deepEqual(
+    [ON_MANAGERS, ON_ALL_NODES].map((one) => features.includes(one)),
+    [true, false],
+  );
+  const stale = nodeFixture({ spec: MANAGER, description: { features: [] } });
+  t.deepEqual(usableFeatures([stale]), RETIRED_FEATURES);
 });
 
 test('unsupportedMessage() names the node and both versions', (t) => {
-  const old = nodeFixture({ id: 'n2', spec: MANAGER, description: { hostname: 'h2' } });
+  const old = nodeFixture({ id: 'n2', spec: MANAGER, description: PREVIOUS_RELEASE });
   t.is(
-    unsupportedMessage(old, 'scheduled-jobs'),
-    'cannot use scheduled jobs: manager h2 runs Shoal 0.1.0, and this feature requires 0.2.0; upgrade it first',
+    unsupportedMessage(old, ON_MANAGERS),
+    'cannot use the label test.managers: manager h2 runs Shoal 0.7.0, and this feature requires 9.0.0; upgrade it first',
   );
   t.regex(
-    unsupportedMessage({ ...old, description: undefined }, 'event-sinks'),
+    unsupportedMessage({ ...old, description: undefined }, ON_MANAGERS),
     /manager n2 has not reported its version/,
   );
-});
-
-test('missingCapability() distinguishes an old version from a missing prerequisite', (t) => {
-  const current = nodeFixture({ description: CURRENT });
-  t.regex(missingCapability(current, ['ipv6']) ?? '', /enable IPv6 in its kernel$/);
-  for (const need of ['ipv6', 'encrypted', 'allow-from', 'bridge', 'node-local'] as const) {
-    t.regex(missingCapability(nodeFixture(), [need]) ?? '', /runs Shoal 0\.1\.0/, need);
-  }
-  t.is(missingCapability(nodeFixture(), []), undefined);
 });

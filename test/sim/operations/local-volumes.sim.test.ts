@@ -3,11 +3,10 @@ import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
-import { updateAction } from '../../../manager/store/tables.ts';
+import { removeAction, updateAction } from '../../../manager/store/tables.ts';
 import { type Service, type ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { locationEvent } from '../../../shared/model/cluster/swarm-events.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
-import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { Client } from './client.ts';
 import { isLive } from './oracle/facts.ts';
 import { NODES, startWorkers } from './scripts/moves.ts';
@@ -15,7 +14,6 @@ import { type SpecOptions, serviceSpec } from './specs.ts';
 import type { World } from './world/world.ts';
 
 const GIB = 1024 ** 3;
-const MANAGER = 'n3';
 const policy = (value: string) => ({ 'shoal.place-volume': value });
 const reserving = (gib: number) => ({ resources: { reservations: { memoryBytes: gib * GIB } } });
 const on = (id: string) => ({ placement: { constraints: [`node.id==${id}`] } });
@@ -56,11 +54,6 @@ async function withDatabase(options: SpecOptions = {}) {
 
 async function recover(world: World, id: string): Promise<void> {
   world.host(id).repair();
-  await world.run(100);
-}
-
-async function announce(world: World, id: string, features: readonly string[]): Promise<void> {
-  world.host(id).describe({ features: [...features] });
   await world.run(100);
 }
 
@@ -347,26 +340,21 @@ test('the slots of a service stop one at a time in a drain', async (t) => {
   t.deepEqual([fewest, client.nodesOf('db').includes('n1')], [2, false]);
 });
 
-test('after an upgrade, running tasks get records, and their data moves once both nodes can', async (t) => {
-  const { world, client } = await start();
-  await announce(world, MANAGER, []);
-  await announce(world, 'n1', []);
+test('a running task without a record gets one, and its data can then move', async (t) => {
+  const { world, client } = await withDatabase();
+  const running = client.ready('db').map(({ id }) => id);
+  world.commit('restore', [
+    removeAction('location', 'data'),
+    ...client.tasks('db').map((task) => updateAction('task', { ...task, localVolumes: undefined })),
+  ]);
   world.changeLeader();
-  await addService(client, 'db', { data: ['data'], task: on('n1') });
-  await world.run(2_000);
-  await client.update('db', withTask({}));
-  await world.run(2_000);
-  const running = world.host('n1').tasks.running.map(({ id }) => id);
-  t.is(record(world), undefined);
-  await announce(world, MANAGER, FEATURES);
-  await client.drain('n1', 0);
   await world.run(10_000);
+  t.is(record(world)?.nodeId, 'n1');
   t.deepEqual(
-    world.host('n1').tasks.running.map(({ id }) => id),
+    client.ready('db').map(({ id }) => id),
     running,
   );
-  t.regex(record(world)?.move?.problem ?? '', /node n1 runs Shoal .* upgrade it first/);
-  await announce(world, 'n1', FEATURES);
+  await client.drain('n1', 0);
   await world.run(10_000);
   t.deepEqual(client.nodesOf('db'), ['n0']);
 });

@@ -157,7 +157,7 @@ const ROWS: readonly Row[] = [
   // The last working copy
   ['a task does not wait for its replacement', 'manager/safety/working-copy.ts', "if (cause === 'constraint' ||", 'if (true ||', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
   ['any replacement counts as prepared', 'manager/safety/working-copy.ts', 'task.status?.state !== TaskState.READY || node === undefined || isDown(node)) return false;', 'true) return true;', /before its replacement/, story('a node becomes unreachable while the other nodes lack the image')],
-  ['a move does not fetch the image', MOVE, 'isSupported ? images : []', '[]', /has its image/, story('a volume has to move while the other nodes lack the image')],
+  ['a move does not fetch the image', MOVE, 'nodeId, image } of images)', 'nodeId, image } of [])', /has its image/, story('a volume has to move while the other nodes lack the image')],
   // Blockers
   ignored('Label', /despite its label/, story('a node with the label is to reboot')),
   ignored('Step', /despite the step/, story('a database is to be upgraded during a migration')),

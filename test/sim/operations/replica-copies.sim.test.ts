@@ -3,10 +3,10 @@ import test, { type ExecutionContext } from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
+import { removeAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
-import { FEATURES } from '../../../shared/version-gates/table.ts';
 import { Client, STACK } from './client.ts';
 import { Uploads } from './data/uploads.ts';
 import { restarted, type SpecOptions, serviceSpec, stackSpec } from './specs.ts';
@@ -80,11 +80,6 @@ class Site extends Client {
     await this.changeLocation('use', 'uploads', id);
     this.uploads.choose('web', 'uploads', id);
     await this.world.run(5_000);
-  }
-
-  async announce(features: readonly string[]): Promise<void> {
-    for (const host of this.world.hosts) host.describe({ features: [...features] });
-    await this.world.run(3_000);
   }
 }
 
@@ -336,16 +331,20 @@ test('the last replica reports its own copy if it continues with that of the fir
   t.regex(site.problem.cause ?? '', /volume uploads/);
 });
 
-test('an upgrade records the copies where they are, and moves nothing', async (t) => {
+test('copies without records are recorded where they are, and nothing moves', async (t) => {
   const site = await Site.open(t);
-  await site.announce(FEATURES.filter((one) => one !== 'replica-copies'));
   const first = await site.startWeb({ labels: AUTOSCALED });
   await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));
   await site.load(0);
-  await site.drainNode(first);
   const running = site.ready('api').map(({ id }) => id);
-  t.deepEqual(site.copies, []);
-  await site.announce(FEATURES);
+  const { store } = site.world;
+  site.world.commit('restore', [
+    ...[...store.all('location')].map(({ id }) => removeAction('location', id)),
+    ...[...store.all('task')].map((task) =>
+      updateAction('task', { ...task, localVolumes: undefined }),
+    ),
+  ]);
+  site.world.changeLeader();
   await site.world.run(20_000);
   t.deepEqual(site.copies, [first]);
   t.deepEqual(

@@ -126,7 +126,6 @@ export class Managers {
       isRemoved: (id) => this.removed.has(id),
       isDue: (id) => this.due.has(id),
       candidate: () => this.#nodeIds.find(isFree),
-      canGrowAlone: () => true,
       newSecret: this.newSecret,
     };
   }

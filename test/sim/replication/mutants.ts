@@ -245,7 +245,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: '11: waits for a lost copy before it grows',
     file: 'plan.ts',
     seed: 1,
-    edits: [['hasSpace && facts.canGrowAlone()', 'false']],
+    edits: [['return hasSpace ? {', 'return false ? {']],
   },
   {
     name: '11: connects a returning copy at its old size',

@@ -1,11 +1,9 @@
 import { AcmeSettings } from '../../../../shared/gen/shoal/v1/certificates.ts';
-import { ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { checkAcmeSettings, directoryUrl } from '../../../../shared/model/http/acme.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { acmeSettingsJson, certificateStateJson } from '../json/certificates.ts';
-import { checkVersionGates } from '../version-gates.ts';
 import { changeCluster, readCluster } from './cluster.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'membership'>;
@@ -50,8 +48,6 @@ async function enable(deps: Deps, call: Call): Promise<Reply> {
   const acme = { ...given, directory: directoryUrl(given.directory) };
   checkAcmeSettings(acme);
   const control = deps.access.control(call.caller);
-  // An older leader does not have the next call, so let the version gate explain that first.
-  await checkVersionGates(control, 'cluster', ClusterSpec.fromPartial({ acme }), undefined);
   const { termsUrl, requiresEab, profiles } = await control.readAcmeDirectory(acme, call.signal);
   if (requiresEab && acme.eabKeyId === '') {
     throw new HttpError(

@@ -4,6 +4,7 @@ import { type GenericResource, NodeDescription } from '../../../../shared/gen/sh
 import { runCheckedSync } from '../../../../shared/io/run-program.ts';
 import { LOG_DRIVERS } from '../../../../shared/model/logging/log-driver.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
+import { RETIRED_CAPABILITIES } from '../../../../shared/version-gates/retired.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ENGINE_VERSION } from '../../../api/engine/version.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';
@@ -54,7 +55,7 @@ export function describeHost(options: {
     features: [...FEATURES],
     engineLabels: { ...options.labels },
     plugins: PLUGINS,
-    networkFeatures: networkFeatures(),
+    networkFeatures: [...RETIRED_CAPABILITIES, ...networkFeatures()],
     dataPathAddress: options.dataPathAddress,
     overlayMtu: underlayMtu(options.dataPathAddress) - VXLAN_OVERHEAD_BYTES,
   });

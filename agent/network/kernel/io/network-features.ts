@@ -1,17 +1,11 @@
 import { existsSync, readFileSync } from 'node:fs';
-import type { NetworkCapability } from '../../../../shared/version-gates/table.ts';
+import type { NetworkCapability } from '../../../../shared/model/network/capabilities.ts';
 import { hasModule } from '../../../host/kernel/io/modules.ts';
 import { TOOL_ENV } from './run.ts';
 
 /** Returns the cluster network features that this host supports. */
 export function networkFeatures(): NetworkCapability[] {
-  return [
-    'allow-from',
-    'bridge',
-    'node-local',
-    ...(hasIpv6() ? ['ipv6' as const] : []),
-    ...(canEncrypt() ? ['encrypted' as const] : []),
-  ];
+  return [...(hasIpv6() ? ['ipv6' as const] : []), ...(canEncrypt() ? ['encrypted' as const] : [])];
 }
 
 /** Reports whether WireGuard is available, as a kernel module or as wireguard-go. */

@@ -19,10 +19,8 @@ import {
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { nextTime, parseCron } from '../../../../shared/model/jobs/cron.ts';
 import { isTimeZone } from '../../../../shared/model/jobs/time-zone.ts';
-import { blockingNode } from '../../../../shared/version-gates/support.ts';
 import { invalid, notFound, precondition } from '../../../model/errors.ts';
 import { secretData } from '../../../model/secret-data.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 const NO_TARGET = 'backups: no backup target is configured: use shoal backup schedule';
@@ -44,7 +42,6 @@ export function backupStatusOf(
   if (backupSchedule.pruneRequests !== before?.backupSchedule?.pruneRequests) {
     if (backupSchedule.suspended) throw precondition(SUSPENDED_TEXT);
     if (backupSchedule.target === '') throw invalid(NO_TARGET);
-    checkFeature(store, 'backup-targets');
   }
   if (backupSchedule.target !== '' && !backupSchedule.suspended) checkNoHold(store);
   const reported = backupStatus?.shrunk ?? [];
@@ -74,9 +71,7 @@ export function backupStatusOf(
     return backupStatus && { ...backupStatus, shrunk };
   }
   check(backupSchedule, store);
-  const isNewTarget =
-    !isSameTarget(backupSchedule, before?.backupSchedule) &&
-    blockingNode(store.all('node'), 'backup-targets') === undefined;
+  const isNewTarget = !isSameTarget(backupSchedule, before?.backupSchedule);
   return {
     ...(backupStatus ?? BackupStatus.fromPartial({})),
     doneUntilMs: nowMs,
@@ -85,11 +80,12 @@ export function backupStatusOf(
       backupSchedule.verifySchedule === ''
         ? undefined
         : BackupVerification.fromPartial({ ...backupStatus?.verification, doneUntilMs: nowMs }),
-    lastOfVolumes: isSameTarget(backupSchedule, before?.backupSchedule)
-      ? (backupStatus?.lastOfVolumes ?? [])
-      : [],
-    ...(!isSameTarget(backupSchedule, before?.backupSchedule) && { holderNodeId: undefined }),
-    ...(isNewTarget && { targetSinceMs: 0, unremoved: undefined }),
+    ...(isNewTarget && {
+      lastOfVolumes: [],
+      holderNodeId: undefined,
+      targetSinceMs: 0,
+      unremoved: undefined,
+    }),
     volumes: backupSchedule.volumes && backupStatus?.volumes,
     images: backupSchedule.target === '' ? undefined : backupStatus?.images,
   };

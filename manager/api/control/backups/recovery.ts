@@ -11,7 +11,7 @@ import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isReplicated } from '../../../model/volumes/claims.ts';
 import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
-import { createAction, removeAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import {
   checkReplacements,
@@ -35,8 +35,7 @@ export async function changeRecovery(
   const write = (actionsOf: () => readonly StoreAction[]) =>
     contendedWrite(deps, signal, async () => {
       const actions = actionsOf();
-      if (actions.length > 0)
-        await deps.writer.write([requireAction('recovery'), ...actions], signal);
+      if (actions.length > 0) await deps.writer.write(actions, signal);
     });
   if (request.action !== 'replace-nodes') return write(() => actionsOf(deps, request));
 

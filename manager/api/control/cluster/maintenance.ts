@@ -28,7 +28,6 @@ import {
   resumedNodes,
   withState,
 } from '../../../model/nodes/maintenance-plan.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -80,14 +79,11 @@ async function previewsOf(
 }
 
 function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceRequest): StoreAction[] {
-  const { store } = deps;
   const { action, window } = request;
-  if (action === 'start' || action === 'set-window') {
-    checkFeature(store, 'maintenance');
-    if (action === 'start')
-      return maintenanceActions(cluster, { plan: newPlan(deps, cluster, request) });
+  if (action === 'start')
+    return maintenanceActions(cluster, { plan: newPlan(deps, cluster, request) });
+  if (action === 'set-window')
     return maintenanceActions(cluster, { window: window && checkedWindow(window) });
-  }
   if (action !== 'pause' && action !== 'resume' && action !== 'cancel')
     throw invalid(`unknown action ${JSON.stringify(action)}`);
   const plan = cluster.maintenance?.plan;
@@ -109,7 +105,7 @@ function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceReque
   return maintenanceActions(
     cluster,
     { plan: resumed },
-    resumedNodes(resumed, [...store.all('node')]),
+    resumedNodes(resumed, [...deps.store.all('node')]),
   );
 }
 

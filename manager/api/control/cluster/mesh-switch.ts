@@ -1,11 +1,11 @@
 import type { ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NETWORK_CAPABILITIES } from '../../../../shared/model/network/capabilities.ts';
 import {
   activeMeshAddress,
   checkMeshPort,
   MESH_PORT,
 } from '../../../../shared/model/network/mesh.ts';
 import { portKey } from '../../../../shared/model/network/port-key.ts';
-import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
 import { precondition } from '../../../model/errors.ts';
 import { displayName } from '../../../model/find.ts';
 import { takesTraffic } from '../../../model/nodes/items.ts';
@@ -23,7 +23,7 @@ export function checkMeshSwitch(view: ReadView, spec: ClusterSpec, before: Clust
     if (description === undefined || !takesTraffic(node)) continue;
     const name = displayName('node', node) || node.id;
     if (spec.mesh && !description.networkFeatures.includes('encrypted')) {
-      const remedy = VERSION_GATES['encrypted-networks'].network?.remedy;
+      const { remedy } = NETWORK_CAPABILITIES.encrypted;
       throw precondition(`cannot enable the mesh: node ${name} has no WireGuard; ${remedy}`);
     }
     // A switch that has not moved any traffic yet can always be cancelled.

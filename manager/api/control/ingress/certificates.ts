@@ -10,12 +10,11 @@ import { trustedRootsPem } from '../../../model/nodes/trust.ts';
 import { eabKeyOf, secretCertificate } from '../../../model/routes/certificate-secret.ts';
 import {
   acmeSettingsOf,
-  CERTIFICATES_FEATURE,
   certificateState,
   INGRESS_CA_ID,
 } from '../../../model/routes/certificates.ts';
 import { ANY_ROUTE } from '../../../store/route-keys.ts';
-import { requireAction, toStoreObject, updateAction } from '../../../store/tables.ts';
+import { toStoreObject, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
 import type { VisibilityFilter } from '../reads/list.ts';
@@ -66,7 +65,7 @@ export async function renewCertificate(
   // The user can have fixed the cause of a block, so the client must wait for the leader's next decision.
   const unblocked = { ...record, blocked: '', blockedUntilMs: 0 };
   const marked = updateAction('certificate', { ...unblocked, renewalRequested: true });
-  await writer.write([requireAction(CERTIFICATES_FEATURE), marked], signal);
+  await writer.write([marked], signal);
 }
 
 /**

@@ -12,8 +12,8 @@ import {
   ATTACHMENT_RUNTIME,
   isAttachment,
 } from '../../../../shared/model/network/attachment.ts';
+import { missingCapability } from '../../../../shared/model/network/capabilities.ts';
 import { isNodeLocal } from '../../../../shared/model/network/node-local.ts';
-import { missingCapability } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { networkNeeds } from '../../../model/services/network-needs.ts';

@@ -18,7 +18,7 @@ import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
 import { isLastCopy, itemText } from '../../../../shared/volumes/inventory.ts';
 import { invalid, outOfSequence, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
-import { checkFeature, unsupportedFeatureInUse } from '../../../model/version-gates.ts';
+import { unsupportedFeatureInUse } from '../../../model/version-gates.ts';
 import { hostnameOf, isReplicated } from '../../../model/volumes/claims.ts';
 import { nameOf, setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
 import type { ConsensusStatus } from '../../../raft/client/consensus.ts';
@@ -48,7 +48,6 @@ export async function updateNode(
     if (!versions.hasPresentSpec(stored, version)) throw outOfSequence();
     checkNodeSpec(given);
     const spec = withDrainEnd(given, stored.spec, clock.now());
-    if (spec.keepVolumes) checkFeature(store, 'volume-copies');
     const demoted = stored.spec?.role === NodeRole.MANAGER && spec.role === NodeRole.WORKER;
     if (demoted) checkDemotion(store, stored, consensus.status());
     const promoted = stored.spec?.role === NodeRole.WORKER && spec.role === NodeRole.MANAGER;

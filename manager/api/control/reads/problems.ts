@@ -7,9 +7,6 @@ import { Alert, type Service } from '../../../../shared/gen/shoal/v1/objects.ts'
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import type { ProblemKind } from '../../../../shared/problems/kinds.ts';
 import { problemId, problemOf, type Subject } from '../../../../shared/problems/problem.ts';
-import { shoalVersionOf, supports } from '../../../../shared/version-gates/support.ts';
-import { displayName } from '../../../model/find.ts';
-import { managerWithoutAlerts } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { Consensus, ConsensusStatus, MemberStatus } from '../../../raft/client/consensus.ts';
 import { DISK_FULL_MESSAGE } from '../../../raft/node/full-disk.ts';
@@ -56,7 +53,7 @@ function withoutUnscopedCause(alert: Alert): Alert {
   return { ...alert, details: alert.details && { ...alert.details, unscopedCause: undefined } };
 }
 
-/** Returns the stored problems, and those that a leader cannot store because it is missing or a manager is too old. */
+/** Returns the stored problems, and `no-quorum` if there is no leader to store it. */
 export function listProblems(
   view: ReadView,
   status: ConsensusStatus,
@@ -71,13 +68,7 @@ export function listProblems(
       : [NO_LEADER, quorumRemedy(view, status)];
     return [ofCluster(view, 'no-quorum', cause, sinceMs, remedy), ...stored];
   }
-  const leader = status.members.find(({ member }) => member.raftId === status.leaderRaftId);
-  const remote = status.isLeader ? undefined : view.get('node', leader?.member.nodeId ?? '');
-  const isOutdated = remote?.description && !supports(remote.description.features, 'problems');
-  const node = isOutdated ? remote : managerWithoutAlerts(view);
-  if (node === undefined) return stored;
-  const cause = `this list is incomplete, because the manager ${displayName('node', node)} runs Shoal ${shoalVersionOf(node)}`;
-  return [ofCluster(view, 'health-unknown', cause, node.meta?.updatedAtMs ?? 0), ...stored];
+  return stored;
 }
 
 /** Without a leader, a manager knows the lost ones only if there are at most two others: any of them would give it a quorum. */

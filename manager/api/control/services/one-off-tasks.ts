@@ -22,14 +22,13 @@ import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
 import { nameOf } from '../../../model/volumes/locations/volume-set.ts';
 import { requestStart } from '../../../safety/start.ts';
 import { secondServerOf } from '../../../safety/step-writers.ts';
 import { stepObstacle } from '../../../safety/steps.ts';
 import { ServiceDraft } from '../../../scheduling/orchestrator/draft.ts';
 import { newStepTask } from '../../../scheduling/orchestrator/pre-start.ts';
-import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
 import { checkContainerSpec } from '../validation/container-spec.ts';
@@ -84,7 +83,6 @@ function creation(
   const service = find(view, 'service', spec.service);
   const known = view.get('task', id);
   if (known !== undefined && isOneOff(known) && known.serviceId === service.id) return {};
-  checkFeature(view, 'one-off-tasks');
   const draft = new ServiceDraft(service.id, service, view.tasksOfService(service.id), { view });
   if (draft.oneOffs.entries.length >= MAX_TASKS)
     throw precondition(
@@ -96,7 +94,7 @@ function creation(
   const refusal = secondServerOf(view, task, spec.isReplicaCommand);
   if (refusal !== undefined) throw refused(service, reasonText(refusal));
 
-  return { actions: [requireAction('one-off-tasks'), createAction('task', task)] };
+  return { actions: [createAction('task', task)] };
 }
 
 function refused(service: Service, reason: string): Error {

@@ -6,7 +6,6 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
 import { followsLoad } from '../../../../shared/model/autoscale/labels.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
@@ -25,8 +24,6 @@ import {
 import { canaryRulesOf } from '../../../../shared/model/service/rollout-labels.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { messageFields } from '../../../../shared/reasons/write.ts';
-import { blockingNode, missingCapability } from '../../../../shared/version-gates/support.ts';
-import { usedFeatures } from '../../../../shared/version-gates/usage.ts';
 import {
   invalid,
   notFound,
@@ -40,11 +37,7 @@ import { rollbackSpec } from '../../../model/services/earlier-spec.ts';
 import { progressAfter, progressAfterUpdate } from '../../../model/services/pre-start.ts';
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { replacesTasks } from '../../../model/services/spec-change.ts';
-import {
-  checkFeature,
-  checkVersionGates,
-  featuresRequiredInLog,
-} from '../../../model/version-gates.ts';
+import { checkVersionGates } from '../../../model/version-gates.ts';
 import type { SpecChange } from '../../../safety/replica-writers.ts';
 import { permittedSpec } from '../../../safety/start.ts';
 import { unrestoredMount } from '../../../safety/unrestored.ts';
@@ -131,13 +124,13 @@ export async function createService(
     // A scheduled job does not run on creation, only at its scheduled times.
     lastExecutionAtMs: isJob(spec) && !hasSchedule ? nowMs : undefined,
     cron: hasSchedule ? { followedUntilMs: nowMs, openRuns: [] } : undefined,
-    ...automaticOrderOf(store, spec),
+    ...automaticOrderOf(spec),
     ...scopedHostsOf(spec, undefined, inScope),
-    ...automaticRebalancingOf(store),
+    automaticRebalancing: true,
     ...(spec.preStart &&
       !rollback && { preStart: progressAfter(0), updateStatus: startedUpdate(false, nowMs) }),
   };
-  const required = checkFeatures(store, spec);
+  const required = checkVersionGates(store, 'service', spec);
   await writer.write([...required, createAction('service', service)], signal);
   return id;
 }
@@ -175,7 +168,7 @@ export async function updateService(
     {
       ...(isPausedByFailure(stored) && !stored.preStart ? withFailedVersion(stored) : stored),
       ...(!options.rollback && withoutRetriedRuns(store, stored, counted.spec)),
-      ...automaticOrderOf(store, counted.spec, stored.spec),
+      ...automaticOrderOf(counted.spec, stored.spec),
       ...scopedHostsOf(counted.spec, stored, options.inScope),
     },
     counted,
@@ -188,14 +181,15 @@ export async function updateService(
       ? changed
       : {
           ...changed,
-          ...automaticRebalancingOf(store),
+          // The tasks are replaced now. A service without this marker keeps its tasks in place.
+          automaticRebalancing: true,
           workingVersion: workingVersionOf(store, stored, clock.now()),
         };
   // Jobs have no rolling updates.
   if (updated.specVersion !== stored.specVersion && !isJob(validated)) {
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
-  const required = checkFeatures(store, counted.spec, stored);
+  const required = checkVersionGates(store, 'service', counted.spec, stored.spec);
   const cause = causeOf(options);
   await writer.write([...required, ...withTrialTask(store, stored, updated, cause)], signal);
   return stored.id;
@@ -243,36 +237,11 @@ export async function removeService(
 
 /** Marks a service that gets its first HTTP route. A service that already has a route keeps its default order. */
 function automaticOrderOf(
-  view: ReadView,
   spec: ServiceSpec,
   before?: ServiceSpec,
 ): Pick<Service, 'automaticOrder'> {
   if (routesOfSpec(spec).length === 0 || routesOfSpec(before).length > 0) return {};
-  return blockingNode(view.all('node'), 'automatic-update-order') ? {} : { automaticOrder: true };
-}
-
-/** Marks a service whose tasks are created or replaced now. Other services keep their tasks in place after an upgrade. */
-function automaticRebalancingOf(view: ReadView): Pick<Service, 'automaticRebalancing'> {
-  const managers = view.byKey('node', 'raft', 'member');
-  return blockingNode(managers, 'default-rebalancing') ? {} : { automaticRebalancing: true };
-}
-
-/** Checks that the cluster supports the features of the spec. Returns the actions that must start the Raft entry. */
-function checkFeatures(view: ReadView, spec: ServiceSpec, stored?: Service): StoreAction[] {
-  const used = usedFeatures('service', spec);
-  // An older manager cannot apply an entry that requires a feature, even if the feature's settings are unchanged.
-  const required = featuresRequiredInLog(used);
-  for (const feature of required) checkFeature(view, feature);
-  // A network policy also applies to tasks that are already running, and an older node would silently ignore the
-  // policy.
-  const tasks =
-    stored && required.includes('network-policies') ? view.tasksOfService(stored.id) : [];
-  for (const { nodeId, networks } of tasks) {
-    const node = view.get('node', nodeId);
-    const missing = networks.length > 0 && node && missingCapability(node, ['allow-from']);
-    if (missing) throw precondition(missing);
-  }
-  return checkVersionGates(view, 'service', spec, stored?.spec, used);
+  return { automaticOrder: true };
 }
 
 /** Returns the spec to store, after applying defaults, validating it and resolving its references. */

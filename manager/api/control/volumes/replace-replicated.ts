@@ -14,7 +14,6 @@ import type { Random } from '../../../../shared/random.ts';
 import { isTrusted } from '../../../../shared/replication/record.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
 import { isReplicated } from '../../../model/volumes/claims.ts';
 import { runsOnOneNode } from '../../../model/volumes/locations/slot-volumes.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
@@ -46,7 +45,6 @@ export function replicatedTarget(view: ReadView, request: Request): ReplicatedTa
       `${fromVolume} is a cluster volume, and cannot replace the local volume ${name}: mount it by its name instead`,
     );
   if (present === undefined && convertTo === '') return undefined;
-  checkFeature(view, 'volume-conversion');
   for (const { spec, replication, pendingDelete } of [present ?? [], source ?? []].flat()) {
     if (replication === undefined)
       throw precondition(

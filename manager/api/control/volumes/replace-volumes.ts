@@ -13,7 +13,6 @@ import {
   type VolumeLocation,
   VolumeReplacement,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { layoutChange } from '../../../../shared/model/volume/derived-volumes.ts';
 import {
   isCancellablePhase,
   isRecordedVolume,
@@ -21,13 +20,11 @@ import {
 import { isVolumeName, setAsideName } from '../../../../shared/model/volume/volume-name.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { ReasonError } from '../../../../shared/reasons/error.ts';
-import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { displayName, find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown, meets } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
 import { nameOf, setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
 import {
   failedReplacement,
@@ -53,7 +50,6 @@ export async function replaceVolumes(
   signal?: AbortSignal,
 ): Promise<VolumeReplacement> {
   const { store, writer } = deps;
-  checkFeature(store, 'volume-replacement');
   if (!ID.test(request.id)) throw invalid('the ID must have 8 to 32 lowercase letters and digits');
   return contendedWrite(deps, signal, async () => {
     const cluster = store.cluster();
@@ -168,9 +164,7 @@ function replacedVolume(
   const node = replicated?.node ?? given ?? nodeOf(view, content, location);
   const nodeName = displayName('node', node);
   if (isDown(node)) throw precondition(`node ${nodeName} is down`);
-  const feature = replicated ? 'volume-conversion' : 'volume-replacement';
-  if (!supports(node.description?.features, feature))
-    throw precondition(unsupportedMessage(node, feature));
+  if (node.description === undefined) throw precondition(`node ${node.id} has not connected yet`);
   if (location !== undefined) checkPlace(view, location, node);
   for (const name of [volume, fromVolume]) {
     const rival = view
@@ -220,8 +214,6 @@ function checkContent(view: ReadView, { volume, backup, fromVolume }: VolumeCont
   if (backup === '') return;
   if (backup.includes('/') || !parseBackupName(backup)?.volume)
     throw invalid(`${JSON.stringify(backup)} is not the name of a volume's backup`);
-  if (layoutChange(parseBackupName(backup)?.volume ?? '', volume))
-    checkFeature(view, 'bind-restores');
   if (!view.cluster()?.spec?.backupSchedule?.target)
     throw precondition('no backups are scheduled: name the target with --from');
 }

@@ -11,7 +11,7 @@ import { find } from '../../../model/find.ts';
 import { claimId, hostnameOf } from '../../../model/volumes/claims.ts';
 import { checkGrowth } from '../../../scheduling/volumes/replicated/admission.ts';
 import { overrideActions } from '../../../scheduling/volumes/replicated/promotion.ts';
-import { requireAction, updateAction } from '../../../store/tables.ts';
+import { updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
 import { checkCapacity, checkName } from '../validation/volume-spec.ts';
@@ -52,15 +52,9 @@ async function act(
     case 'removeSnapshot':
       return writeVolume(deps, withoutSnapshot(store, volume, kind.value), signal);
     case 'detach':
-      return writer.write(
-        [requireAction('cluster-volumes'), detachAction(store, volume, kind.value)],
-        signal,
-      );
+      return writer.write([detachAction(store, volume, kind.value)], signal);
     case 'promote':
-      return writer.write(
-        [requireAction('cluster-volumes'), ...promotion(deps, volume, kind.value)],
-        signal,
-      );
+      return writer.write([...promotion(deps, volume, kind.value)], signal);
     default:
       throw invalid('the volume action is missing or unknown');
   }

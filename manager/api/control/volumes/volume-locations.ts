@@ -23,7 +23,6 @@ import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
-import { checkFeature } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { lastBackupOf } from '../../../model/volumes/last-backups.ts';
 import { deletingNodes, deletingText } from '../../../model/volumes/locations/deletions.ts';
@@ -81,7 +80,6 @@ export async function changeVolumeLocation(
   signal?: AbortSignal,
 ): Promise<LocationStatus[]> {
   const { store, random, clock } = deps;
-  checkFeature(store, 'volume-copies');
   let ids: string[] = [];
   await contendedWrite(deps, signal, async () => {
     const isChoice = request.action === 'use' || request.action === 'empty';
@@ -94,7 +92,7 @@ export async function changeVolumeLocation(
         ? { locations: [] }
         : changesOf(store, request, newId(random), isRetired);
     const locations = changed.map((one) =>
-      withAbandoned(store, one, givenUp(store.get('location', one.id), one), clock.now()),
+      withAbandoned(one, givenUp(store.get('location', one.id), one), clock.now()),
     );
     ids = locations.map(({ id }) => id);
     const records = locationActions([...locations, ...identities]);

@@ -22,7 +22,7 @@ import { checkVersionGates } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { storageConflict } from '../../../model/volumes/same-storage.ts';
 import { checkManagers, newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
-import { createAction, removeAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import { nameConflict } from '../../../store/transaction.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -90,7 +90,6 @@ export async function removeVolume(
   if (dropsRecord(volume, force)) {
     const claims = store.byKey('claim', 'volume', volume.id);
     const actions = [
-      requireAction('cluster-volumes'),
       ...claims.map(({ id }) => removeAction('claim', id)),
       removeAction('volume', volume.id, volume.meta?.version),
     ];
@@ -114,7 +113,7 @@ export async function writeVolume(
   volume: Volume,
   signal?: AbortSignal,
 ): Promise<void> {
-  await writer.write([requireAction('cluster-volumes'), updateAction('volume', volume)], signal);
+  await writer.write([updateAction('volume', volume)], signal);
 }
 
 /** Returns a volume's snapshot by id or name. */

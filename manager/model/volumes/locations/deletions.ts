@@ -8,18 +8,13 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { usesOfVolume } from '../../../../shared/model/volume/service-volumes.ts';
-import { blockingNode } from '../../../../shared/version-gates/support.ts';
 import type { HostVolume } from '../../../../shared/volumes/node-report.ts';
-import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 type View = Pick<ReadView, 'get' | 'all' | 'byKey'>;
 
 const idOf = (volume: string) => `deleted:${volume}`;
-
-export function recordsDeletions(view: View): boolean {
-  return blockingNode(view.all('node'), 'data-deletion') === undefined;
-}
 
 /** Returns the last deletion of a volume with this name. */
 export function deletionOf(view: Pick<View, 'get'>, volume: string): VolumeDeletion | undefined {
@@ -70,7 +65,6 @@ export function storeDeletion(view: View, deletion: VolumeDeletion): StoreAction
   const id = idOf(deletion.volume);
   const stored = view.get('location', id);
   return [
-    requireAction('volume-copies'),
     stored === undefined
       ? createAction('location', { ...VolumeLocation.fromPartial({ id }), deletion })
       : updateAction('location', { ...stored, deletion }),

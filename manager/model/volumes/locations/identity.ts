@@ -12,16 +12,11 @@ import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
 import { expandedName } from '../../../../shared/model/volume/expanded-name.ts';
 import { volumeKindOf } from '../../../../shared/model/volume/service-volumes.ts';
 import { plainSources } from './slot-volumes.ts';
-import { type LocationView, type Member, managersSupport, nameOf } from './volume-set.ts';
+import { type LocationView, type Member, nameOf } from './volume-set.ts';
 
 const MAX_HOLDERS = 200;
 
 const idOf = (name: string) => `data:${name}`;
-
-/** Reports whether the managers record identities, which they do once all of them support it. */
-export function recordsIdentities(view: LocationView): boolean {
-  return managersSupport(view, 'data-identity');
-}
 
 /** Returns the identity of the data whose current copy is a volume or a host path. */
 export function identityOf(view: LocationView, name: string): DataIdentity | undefined {

@@ -1,5 +1,4 @@
 import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { supports, unsupportedMessage } from '../../../../shared/version-gates/support.ts';
 import { isDown, isLeaving } from '../../nodes/node-state.ts';
 import { leavesForReboot, placedLocations } from './placed.ts';
 import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
@@ -41,9 +40,6 @@ export function sourceObstacle(
   for (const { nodeId, nodeName } of placed) {
     const node = view.get('node', nodeId);
     if (node === undefined || isDown(node)) return `${nodeName} is down`;
-    if (!supports(node.description?.features, 'volume-copies')) {
-      return unsupportedMessage(node, 'volume-copies');
-    }
   }
   return undefined;
 }

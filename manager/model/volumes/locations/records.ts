@@ -7,8 +7,7 @@ import {
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
-import { blockingNode } from '../../../../shared/version-gates/support.ts';
-import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
 import { expectsData } from './identity.ts';
@@ -31,7 +30,7 @@ export function locationActions(locations: readonly VolumeLocation[]): StoreActi
   if (locations.length === 0) return [];
   const write = (one: VolumeLocation) =>
     one.meta === undefined ? createAction('location', one) : updateAction('location', one);
-  return [requireAction('volume-copies'), ...locations.map(write)];
+  return [...locations.map(write)];
 }
 
 /** Records that a task starts on a node. Volumes whose node is lost start anew there, and their data is listed as left. */
@@ -104,12 +103,10 @@ export function relocated(
 
 /** Notes that services no longer use the data on these nodes, so that retention keeps its last backup. */
 export function withAbandoned(
-  view: LocationView,
   location: VolumeLocation,
   nodeIds: readonly string[],
   untilMs: number,
 ): VolumeLocation {
-  if (blockingNode(view.all('node'), 'backup-targets') !== undefined) return location;
   const added = [...new Set(nodeIds)].flatMap((nodeId) => (nodeId ? { nodeId, untilMs } : []));
   return { ...location, abandoned: [...location.abandoned, ...added].slice(-MAX_ABANDONED) };
 }

@@ -15,23 +15,14 @@ import { holdingNodes, writtenVolumes } from './identity.ts';
 import { withCheck, withLeft } from './records.ts';
 import { copiesOf, recalledTo } from './replica-copies.ts';
 import { hasVolumeTemplates, perNodeVolumes, plainSources } from './slot-volumes.ts';
-import {
-  hasStarted,
-  isActive,
-  type LocationView,
-  managersSupport,
-  nameOf,
-  newLocation,
-} from './volume-set.ts';
+import { hasStarted, isActive, type LocationView, nameOf, newLocation } from './volume-set.ts';
 
 /** A pending task, the node that it receives, and the node that has its copy. */
 export type Placed = Readonly<{ task: Task; nodeId: string; wantedNodeId: string | undefined }>;
 
-/** Reports whether the managers record the copies of a task, which they do once all of them support it. */
-export function recordsCopiesOf(view: LocationView, service: Service, task: Task): boolean {
-  if (perNodeVolumes(service, task.spec).length === 0) return false;
-  // A manager that has just joined has not announced its features yet.
-  return isRecorded(view, service) || managersSupport(view, 'replica-copies');
+/** Reports whether the managers record a copy of a task's volumes on each node. */
+export function recordsCopiesOf(service: Service, task: Task): boolean {
+  return perNodeVolumes(service, task.spec).length > 0;
 }
 
 /**
@@ -167,7 +158,7 @@ export function recordReplicas(
  */
 export function reconciledCopies(view: LocationView, service: Service): VolumeLocation[] {
   const volumes = perNodeVolumes(service, service.spec?.task);
-  if (volumes.length === 0 || !managersSupport(view, 'replica-copies')) return [];
+  if (volumes.length === 0) return [];
   const name = nameOf(service);
   const draft = new CopyDraft(view, nameOf(service), []);
   const replicas = activeReplicas(view, service);

@@ -10,8 +10,6 @@ import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
-import { blockingNode } from '../../../../shared/version-gates/support.ts';
-import type { Feature } from '../../../../shared/version-gates/table.ts';
 import { labelFilterKey } from '../../../store/indexes.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { isDown, isDrained } from '../../nodes/node-state.ts';
@@ -50,27 +48,13 @@ export type VolumeSet = Readonly<{
   policy: 'prefer' | 'follow' | 'require';
 }>;
 
-/** Reports whether the managers record the nodes of local volumes, which they do once all of them support it. */
-export function recordsLocations(view: LocationView): boolean {
-  // A manager that has just joined has not announced its features yet, but only a current one can join now.
-  return view.count('location') > 0 || managersSupport(view, 'volume-copies');
-}
-
-export function managersSupport(view: LocationView, feature: Feature): boolean {
-  const managers = [
-    ...view.byKey('node', 'role', 'manager'),
-    ...view.byKey('node', 'raft', 'member'),
-  ];
-  return blockingNode(managers, feature) === undefined;
-}
-
 /** Returns the set of a task, or undefined if the task has no volume of its own and is in no placement group. */
 export function setOfTask(view: LocationView, service: Service, task: Task): VolumeSet | undefined {
   const isGrouped = placementGroupOf(service) !== undefined;
   if (!isGrouped && !hasPlainVolumes(task.spec)) return undefined;
   const slot = task.slot || 1;
   const volumes = [...slotVolumes(service, task.spec, slot), ...movingVolumes(view, service, slot)];
-  if ((!isGrouped && volumes.length === 0) || !recordsLocations(view)) return undefined;
+  if (!isGrouped && volumes.length === 0) return undefined;
   return closure(view, [memberOf(view, service, slot, volumes)], []);
 }
 

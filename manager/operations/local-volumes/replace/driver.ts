@@ -23,7 +23,7 @@ import {
 import type { Grant } from '../../../safety/grant.ts';
 import { grantTransfer, replacementTerms } from '../../../safety/transfer-stop.ts';
 import { replacementTransfer, type Transfer } from '../../../safety/transfers.ts';
-import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, updateAction } from '../../../store/tables.ts';
 import type { VolumeCopier, VolumeFacts } from '../copier.ts';
 import { hasData } from '../step.ts';
 import { type Attempt, type StoredDriver, TransferError } from '../transfer.ts';
@@ -173,7 +173,6 @@ export class ReplacementDriver implements StoredDriver {
           readBytes: 0,
           volumes: volumes.with(at, { ...target, stagedId: staged.id }),
         }),
-        requireAction('cluster-volumes'),
         createAction('volume', staged),
       ];
     });

@@ -77,7 +77,7 @@ function recordChange(
   // A restore does not choose between the copies, so data that a failover has left stays listed while its node exists.
   const left = own.left.filter((one) => one.nodeId !== nodeId && view.get('node', one.nodeId));
   const given = [own, ...own.left.filter((one) => !left.includes(one))].map((one) => one.nodeId);
-  const moved = relocated(view, withAbandoned(view, own, given, nowMs), {
+  const moved = relocated(view, withAbandoned(own, given, nowMs), {
     nodeId,
     copyId,
     start: CopyStart.KEEP,

@@ -18,7 +18,7 @@ import { isRedundant } from '../../../../shared/replication/record.ts';
 import { claimId, hostnameOf, isReleased } from '../../../model/volumes/claims.ts';
 import { replicatedRefusal } from '../../../model/volumes/replicated-placement.ts';
 import { newReplication } from '../../../scheduling/volumes/replicated/admission.ts';
-import { createAction, requireAction, updateAction } from '../../../store/tables.ts';
+import { createAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { TransferError } from '../transfer.ts';
 
@@ -80,7 +80,6 @@ export function mountingOf(view: ReadView, volumeId: string, target: ReplacedVol
   if (!isReady || replicatedRefusal(volume, nodeId) !== undefined) return { waiting };
   const created = { id: claimId(volumeId, nodeId), volumeId, nodeId, generation: view.index };
   const actions = [
-    requireAction('cluster-volumes'),
     // As in an assignment, the volume's version keeps two nodes from claiming it at once.
     updateAction('volume', volume),
     createAction('claim', VolumeClaim.fromPartial(created)),

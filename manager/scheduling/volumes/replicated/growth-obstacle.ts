@@ -2,11 +2,10 @@ import { formatBinarySize } from '../../../../shared/docker/size.ts';
 import type { Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Replication } from '../../../../shared/gen/shoal/v1/replication.ts';
 import { isAutoReplicated } from '../../../../shared/model/volume/auto-replication.ts';
-import { isRedundant } from '../../../../shared/replication/record.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
-import { canGrowAlone, growingNodes } from './degraded-growth.ts';
+import { growingNodes } from './growing-nodes.ts';
 import { freeBytes } from './placement.ts';
 import { MAX_SIZE_BYTES, MIN_GROWTH } from './records.ts';
 
@@ -46,18 +45,10 @@ function unfinishedGrowth(
   record: Replication,
 ): GrowthObstacle {
   const reason = `its growth to ${formatBinarySize(record.sizeBytes)} has not finished${problem && ` (${problem})`}`;
-  const isAlone = canGrowAlone(view, record);
-  const needed = isAlone ? record.current : record.copies;
-  const failing = needed.find((id) => id in record.errors);
-  const lost = needed.find((id) => isDown(view.get('node', id)));
+  const failing = record.current.find((id) => id in record.errors);
+  const lost = record.current.find((id) => isDown(view.get('node', id)));
   if (failing !== undefined)
     return { reason, remedy: `fix the error on ${hostnameOf(view, failing)}` };
   if (lost !== undefined) return { reason, remedy: `start ${hostnameOf(view, lost)}` };
-  return {
-    reason,
-    remedy:
-      isAlone || isRedundant(record)
-        ? 'wait until the space has been added'
-        : 'let the second copy catch up',
-  };
+  return { reason, remedy: 'wait until the space has been added' };
 }

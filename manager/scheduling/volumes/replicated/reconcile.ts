@@ -17,7 +17,7 @@ import { openReplacements } from '../../../model/volumes/replacements.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { misfitOf, NO_MISFIT } from './companions.ts';
-import { canGrowAlone, growingNodes } from './degraded-growth.ts';
+import { growingNodes } from './growing-nodes.ts';
 import { addressOf, bestNode, freeBytes, hasWireguard } from './placement.ts';
 import { problemOf } from './problem.ts';
 import { cancelPromotion } from './promotion.ts';
@@ -101,7 +101,6 @@ function factsOf(context: Context, volume: Volume, record: Replication): Facts {
       view.get('node', id)?.spec?.availability === NodeAvailability.DRAIN ||
       isMisplaced(id),
     candidate: (remaining) => candidate(remaining)?.id,
-    canGrowAlone: () => canGrowAlone(view, record),
     newSecret: () => newSecret(random),
   };
 }

@@ -32,11 +32,9 @@ export type RollbackBody = Readonly<{
   To: number;
   AllowEmptyVolumes?: boolean | undefined;
   AllowDowntime?: boolean | undefined;
-  /** Send it only if the cluster has the feature `release-plans`. */
   AllowSharedVolumes?: boolean | undefined;
-  /** Send it only if the cluster has the feature `release-plans`. Without it, the plan has no facts. */
+  /** Without this field, the plan has no facts. */
   AllowDestructive?: boolean | undefined;
-  /** Send it only if the cluster has the feature `data-carries`. */
   KeepData?: boolean | undefined;
 }>;
 

@@ -24,10 +24,7 @@ const token = (role: Caller['role'], prefix: string): Caller => ({
 });
 
 async function post(action: 'compare' | 'prepare', caller: Caller, body: object) {
-  const objects = [
-    nodeFixture({ id: 'own', description: { hostname: 'h1', features: [...FEATURES] } }),
-    nodeFixture({ id: 'old', description: { hostname: 'h2', features: [] } }),
-  ];
+  const objects = [nodeFixture({ id: 'own', description: { hostname: 'h1' } })];
   const calls: string[] = [];
   const routes = bindFileRoutes({
     access: { control: () => ({ list: async () => ({ objects }) }) } as never,
@@ -37,7 +34,7 @@ async function post(action: 'compare' | 'prepare', caller: Caller, body: object)
     bindVolumes: {
       compare: async (name, { Files }) => {
         calls.push(`compare ${name} with ${Files?.length ?? 'no'} files`);
-        return { State: Files ? 'compared' : 'unknown-version' };
+        return Files ? { State: 'compared', InUse: true } : { State: 'unknown-version' };
       },
       prepare: async (name) => void calls.push(`prepare ${name}`),
     },

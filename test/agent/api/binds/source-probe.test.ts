@@ -51,12 +51,11 @@ test('a hung lookup is reported as unknown, and is not started again', async (t)
 });
 
 test('only a caller with the hosts permission gets results, and none for a silent node', async (t) => {
-  const description = { features: ['stack-binds'] };
+  const description = {};
   const objects = [
     Node.fromPartial({ id: 'own', description }),
     Node.fromPartial({ id: 'down', description, status: { state: NodeState.DOWN } }),
     Node.fromPartial({ id: 'cut', description }),
-    Node.fromPartial({ id: 'old', description: {} }),
     Node.fromPartial({ id: 'never-connected', status: { state: NodeState.DOWN } }),
   ];
   const [[, handler] = []] = bindSourceRoutes({
@@ -76,19 +75,11 @@ test('only a caller with the hosts permission gets results, and none for a silen
     { ID: 'own', Hostname: 'own', Sources: { '/srv': 'present' } },
     { ID: 'down', Hostname: 'down', Sources: {}, Problem: 'it is down', Down: true },
     { ID: 'cut', Hostname: 'cut', Sources: {}, Problem: 'no route to host' },
-    {
-      ID: 'old',
-      Hostname: 'old',
-      Sources: {},
-      Problem: 'it runs an older version of Shoal',
-      Outdated: true,
-    },
   ]);
 });
 
 test('an operator gets results only for the volumes in its scope', async (t) => {
-  const description = { features: ['stack-binds'] };
-  const objects = ['own', 'far'].map((id) => Node.fromPartial({ id, description }));
+  const objects = ['own', 'far'].map((id) => Node.fromPartial({ id, description: {} }));
   const asked: string[] = [];
   const control = {
     list: async () => ({ objects }),
@@ -116,7 +107,7 @@ test('an operator gets results only for the volumes in its scope', async (t) => 
 });
 
 test('an operator learns which of its existing volumes have a recorded node', async (t) => {
-  const objects = [Node.fromPartial({ id: 'own', description: { features: ['volume-copies'] } })];
+  const objects = [Node.fromPartial({ id: 'own', description: {} })];
   const control = {
     list: async () => ({ objects }),
     listVolumeLocations: async ({ volume }: { volume: string }) => ({

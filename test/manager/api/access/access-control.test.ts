@@ -3,8 +3,7 @@ import { AccessControl } from '../../../../manager/api/access/access-control.ts'
 import { callerOf } from '../../../../manager/api/access/callers.ts';
 import type { Secrets } from '../../../../manager/api/access/deps.ts';
 import { ProviderSignIn } from '../../../../manager/api/access/provider.ts';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
-import { createAction, updateAction } from '../../../../manager/store/tables.ts';
+import { createAction } from '../../../../manager/store/tables.ts';
 import type { Claim } from '../../../../shared/access/claim.ts';
 import { type ErrorCode, isShoalError } from '../../../../shared/errors.ts';
 import {
@@ -12,9 +11,9 @@ import {
   CreateUserRequest,
   type SignInRequest,
 } from '../../../../shared/gen/shoal/v1/access.ts';
-import { NodeRole, NodeSpec, type UserSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { UserSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { SIGN_IN_LABEL } from '../../../../shared/labels/names.ts';
-import { configFixture, nodeFixture } from '../../../support/objects.ts';
+import { configFixture } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 
 /** Fake hash functions, which avoid the cost of the real ones. */
@@ -23,11 +22,8 @@ const secrets: Secrets = {
   isPassword: async (password, hash) => hash === `hash of ${password}`,
   digest: (secret) => Buffer.from(`digest of ${secret}`),
 };
-const manager = (features: string[], id = 'm') =>
-  nodeFixture({ id, spec: { role: NodeRole.MANAGER }, description: { hostname: id, features } });
-
-async function setUp(features = ['users']) {
-  const fixture = await storeFixture({ node: [manager(features)] });
+async function setUp() {
+  const fixture = await storeFixture();
   const claims: { now: Record<string, unknown> } = { now: {} };
   const client = {
     begin: async () => ({ url: '', state: '' }),
@@ -210,8 +206,8 @@ test('identity provider groups create users and set their permissions at each si
   t.regex(await refused({ groups: [] }), /none of your groups/);
 });
 
-async function withProvider(features: string[], more: object = {}) {
-  const the = await setUp(features);
+async function withProvider(more: object = {}) {
+  const the = await setUp();
   const settings = { issuer: 'https://a.example', 'client-id': 'shoal', claim: 'name', ...more };
   const data = Buffer.from(JSON.stringify(settings));
   const spec = { name: 'p', labels: { [SIGN_IN_LABEL]: '' }, data };
@@ -226,16 +222,13 @@ async function withProvider(features: string[], more: object = {}) {
 
 test('signInMethods() reports a provider only if one is configured', async (t) => {
   t.false((await setUp()).access.signInMethods().hasProvider);
-  t.true((await withProvider(['users'])).access.signInMethods().hasProvider);
+  t.true((await withProvider()).access.signInMethods().hasProvider);
 });
 
-const BINDING = ['users', 'provider-accounts'];
-
 test('a user is bound to issuer and subject at the next sign-in, until an admin unbinds it', async (t) => {
-  const the = await withProvider(BINDING);
+  const the = await withProvider();
   const { secret } = await the.enter({});
   t.deepEqual(the.account(), { issuer: 'https://a.example', subject: '1' });
-  t.regex(unsupportedFeatureInUse(the.store, ['users']) ?? '', /^provider-accounts$/);
   await the.access.updateUser({ user: 'ann', unbind: false });
   for (const other of [{ sub: '2' }, { iss: 'https://b.example' }]) {
     await t.throwsAsync(the.enter(other), { message: /shoal user unbind ann/ });
@@ -247,7 +240,7 @@ test('a user is bound to issuer and subject at the next sign-in, until an admin 
 });
 
 test('a bound account keeps its user when its name claim changes', async (t) => {
-  const the = await withProvider(BINDING);
+  const the = await withProvider();
   await the.add('root', { role: 'admin' });
   await the.enter({});
   for (const name of ['root', 'ann-married'])
@@ -256,18 +249,12 @@ test('a bound account keeps its user when its name claim changes', async (t) => 
 
 test('the groups of another account do not change a bound user', async (t) => {
   const groups = ['viewer', 'admin'].map((role) => ({ group: role, role }));
-  const the = await withProvider(BINDING, { groups });
+  const the = await withProvider({ groups });
   await the.enter({ groups: ['viewer'] });
   await t.throwsAsync(the.enter({ sub: '2', groups: ['admin'] }), { message: /another account/ });
   t.is(the.store.byName('user', 'ann')?.spec?.role, 'viewer');
   await the.enter({ sub: '2', name: 'ben', groups: ['admin'] });
   t.is(the.store.byName('user', 'ben')?.providerAccount?.subject, '2');
-});
-
-test('users sign in without being bound while a manager runs an earlier version', async (t) => {
-  const the = await withProvider(['users']);
-  t.is((await the.enter({})).identity?.name, 'ann');
-  t.is(the.account(), undefined);
 });
 
 test('a wrong password, an unknown name and a user without a password get the same error', async (t) => {
@@ -346,23 +333,6 @@ test('the oldest session is evicted when the session limit is reached', async (t
   for (let i = 0; i < 20; i++) await the.byPassword('ann', 'correct horse');
   t.is(the.store.count('credential'), 20);
   await t.throwsAsync(() => the.access.identify({ kind: 'session', secret: first.secret }));
-});
-
-test('creating a user requires all managers to support users', async (t) => {
-  const the = await setUp();
-  await the.writer.write([createAction('node', manager([], 'old'))]);
-  const error = await t.throwsAsync(() => the.add('ann'));
-  t.true(isShoalError(error, 'failed-precondition'));
-  t.regex(error.message, /^cannot use user accounts: manager old runs Shoal 0\.1\.0/);
-  const old = the.store.get('node', 'old');
-  if (old === undefined) throw new Error('there is no node');
-  await the.writer.write([
-    updateAction('node', {
-      ...old,
-      spec: NodeSpec.fromPartial({ ...manager([]).spec, role: NodeRole.WORKER }),
-    }),
-  ]);
-  await the.add('ann');
 });
 
 /** Invalid user specs and passwords, with the expected error. */

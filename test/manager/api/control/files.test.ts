@@ -1,11 +1,9 @@
 import test from 'ava';
 import { createFile } from '../../../../manager/api/control/files.ts';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { Cluster, NodeRole, SecretSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Cluster, SecretSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture } from '../../../support/control.ts';
-import { nodeFixture } from '../../../support/objects.ts';
 
 for (const kind of ['secret', 'config'] as const) {
   const max = { secret: 512_000, config: 1_024_000 }[kind];
@@ -114,13 +112,9 @@ test('removing a secret cannot race with a service that starts to use it', async
   t.is(store.count('secret'), 1);
 });
 
-test('a driver-backed secret has no data, keeps its driver and requires support from all managers', async (t) => {
+test('a driver-backed secret has no data, and keeps its driver', async (t) => {
   const driver = { name: 'vault', options: {} };
   const spec = SecretSpec.fromPartial({ name: 'a', driver });
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { features: [] } });
-  await t.throwsAsync(createFile(await controlFixture({ node: [old] }), 'secret', spec), {
-    message: /^cannot use secret drivers: manager/,
-  });
   const the = await controlFixture();
   await t.throwsAsync(createFile(the, 'secret', { ...spec, data: Buffer.from('a') }), {
     message: /cannot have both/,
@@ -137,7 +131,6 @@ test('a driver-backed secret has no data, keeps its driver and requires support 
   await t.throwsAsync(update({ driver: { name: 'other' } }), { message: /only updates to Labels/ });
   await update({ labels: { a: 'b' } });
   t.like(the.store.get('secret', id)?.spec, { labels: { a: 'b' }, driver: { name: 'vault' } });
-  t.is(unsupportedFeatureInUse(the.store, []), 'secret-drivers');
 });
 
 const SINK = { 'shoal.event-sink': '' };

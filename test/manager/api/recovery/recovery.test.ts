@@ -9,7 +9,6 @@ import { createService } from '../../../../manager/api/control/services/services
 import { beginRecovery } from '../../../../manager/api/recovery/begin.ts';
 import { withNewNodes } from '../../../../manager/api/recovery/constraints.ts';
 import { holdServicesWithData } from '../../../../manager/api/recovery/hold-restored.ts';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import {
   Cluster,
@@ -145,8 +144,6 @@ for (const hasRecords of [true, false]) {
     const [task] = explainService(cluster.fixture, ids[0] ?? '').tasks;
     t.regex(task?.reason ?? '', /^held for recovery: volume data is not restored/);
     await t.throwsAsync(change({ action: 'finish' }), { message: /is still held/ });
-    const older = FEATURES.filter((name) => name !== 'recovery');
-    t.is(unsupportedFeatureInUse(store, older), 'recovery');
 
     for (const name of ids.toReversed()) await change({ action: 'release', name });
     await change({ action: 'finish' });
@@ -157,7 +154,6 @@ for (const hasRecords of [true, false]) {
       [1, 1, 1, 2, 2],
     );
     t.deepEqual(ids.map(the.nodesOf), expected);
-    t.is(unsupportedFeatureInUse(store, older), undefined);
   });
 }
 

@@ -38,10 +38,7 @@ const hourly = (second: number) => (second % HOUR >= 1800 && second % HOUR < 198
 test('there is no forecast in the first half hour', (t) => {
   const { learner } = trained(1799, () => 4);
   t.is(learner.outlook(at(1800)), undefined);
-  t.is(
-    learner.status(at(1800), true).messages[0],
-    'learning: observed the load for 29 of 30 minutes',
-  );
+  t.is(learner.status(at(1800)).messages[0], 'learning: observed the load for 29 of 30 minutes');
   observe(learner, at(1800), 4);
   t.like(learner.outlook(at(1801)), { headroom: 0, rise: undefined });
 });
@@ -49,7 +46,7 @@ test('there is no forecast in the first half hour', (t) => {
 test('the status of a latency metric explains why learning has not begun', (t) => {
   const latency = { name: '', kind: { $case: 'latency', value: { targetNs: S } } } as const;
   const learner = new Learner({ ...SPEC, metrics: [latency] }, REQUEST, undefined);
-  t.regex(learner.status(NOW, true).messages[1] ?? '', /after a missed latency target/);
+  t.regex(learner.status(NOW).messages[1] ?? '', /after a missed latency target/);
 });
 
 test('a recurring rise is announced one start time ahead, also by the next leader', (t) => {
@@ -63,7 +60,7 @@ test('a recurring rise is announced one start time ahead, also by the next leade
   };
   t.is(riseAt(2 * HOUR + 1739), undefined);
   t.is(riseAt(2 * HOUR + 1740), at(2 * HOUR + 1800));
-  const { messages, expected } = next.status(at(2 * HOUR + 1740), true);
+  const { messages, expected } = next.status(at(2 * HOUR + 1740));
   t.deepEqual(expected, [{ period: 'hour', atMs: at(2 * HOUR + 1800), replicas: 20 }]);
   t.is(messages[0], 'tasks start in 45 s');
   t.is(messages[3], 'the load is expected to need 20 tasks at 16:30:00, as in the last two hours');
@@ -100,9 +97,9 @@ test('new targets discard the model except for the start time, and other setting
   const observedAfter = (spec: AutoscaleSpec, cores: number) => {
     const { learner } = trained(100, () => 4);
     learner.taskStarted(3_000);
-    const restored = new Learner(spec, { ...REQUEST, cores }, learner.save()).status(NOW, true);
+    const restored = new Learner(spec, { ...REQUEST, cores }, learner.save()).status(NOW);
     learner.configure(spec, { ...REQUEST, cores });
-    t.like(learner.status(NOW, true), { observedMs: restored.observedMs, startMs: 3_000 });
+    t.like(learner.status(NOW), { observedMs: restored.observedMs, startMs: 3_000 });
     return restored.observedMs;
   };
   t.is(observedAfter({ ...SPEC, max: 7, min: 2 }, 1), 100_000);
@@ -155,7 +152,7 @@ test('gaps, clock steps and extreme loads leave the model finite', (t) => {
       }
       const model = learner.save();
       // JSON writes NaN and infinities as null.
-      const state = [model, learner.outlook(nowMs) ?? {}, learner.status(nowMs, true)];
+      const state = [model, learner.outlook(nowMs) ?? {}, learner.status(nowMs)];
       t.notRegex(JSON.stringify(state), /null|NaN/);
       t.true(model.observedMs <= stored.observedMs + 5_000 * steps.length);
     }),

@@ -1,16 +1,10 @@
 import test from 'ava';
 import { Learner } from '../../../../manager/autoscaler/forecast/learner.ts';
 import { EMPTY_MEMORY } from '../../../../manager/autoscaler/memory.ts';
-import {
-  createAction,
-  scaleDecisionAction,
-  updateAction,
-} from '../../../../manager/store/tables.ts';
+import { scaleDecisionAction, updateAction } from '../../../../manager/store/tables.ts';
 import { AutoscaleSpec } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { NodeRole, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
-import { usedFeatures } from '../../../../shared/version-gates/usage.ts';
-import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
+import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { taskOf } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 import { lead, readyTasks, scaledService } from '../leader-fixture.ts';
 
@@ -64,30 +58,6 @@ test('a new leader scales ahead of a rise in the stored model, and explains it',
   t.regex(shown?.records.at(-1)?.message ?? '', /as in the last two hours/);
   t.true(shown?.replayed.every(({ again, differs }) => again && differs.length === 0));
   t.is(it.stored(id)?.model?.rises.length, 2, 'a decision keeps the stored model');
-});
-
-test('the forecast waits until all managers support it', async (t) => {
-  const { id, tasks, fixture } = await beforeRise();
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER } });
-  await fixture.writer.write([createAction('node', old)]);
-  const it = await lead(t, [], [], { fixture });
-  await steady(it, tasks, 10);
-  t.is(it.replicas(id), 2);
-  t.is(described(it, id)?.forecast?.messages[0], 'not used until all managers are upgraded');
-  const node = it.store.get('node', old.id) ?? old;
-  const description = node.description && { ...node.description, features: [...FEATURES] };
-  await fixture.writer.write([updateAction('node', { ...node, description })]);
-  await steady(it, tasks, 10);
-  t.is(it.replicas(id), 8);
-});
-
-test('only the setting, and not the model, prevents a downgrade', (t) => {
-  const features = (labels: Record<string, string>) =>
-    usedFeatures('service', serviceFixture({ spec: { labels } }).spec);
-  t.deepEqual(features({ 'autoscale.max': '3' }), []);
-  t.deepEqual(features({ 'autoscale.max': '3', 'autoscale.forecast': 'false' }), [
-    'load-forecasts',
-  ]);
 });
 
 for (const [title, change] of [

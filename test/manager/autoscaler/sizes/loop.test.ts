@@ -1,8 +1,8 @@
 import test, { type ExecutionContext } from 'ava';
-import { createAction, removeAction } from '../../../../manager/store/tables.ts';
+import { removeAction } from '../../../../manager/store/tables.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
-import { NodeRole, type Service } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { nodeFixture, serviceFixture } from '../../../support/objects.ts';
+import type { Service } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { serviceFixture } from '../../../support/objects.ts';
 import { sizedNode } from '../../../support/sizes.ts';
 import { type StoreFixture, storeFixture } from '../../../support/store.ts';
 import { lead, readyTasks, scaledService } from '../leader-fixture.ts';
@@ -65,17 +65,6 @@ test('a node is trusted only about its own services, and up to its own size', as
   t.is(it.size(), 0);
   await it.report('n1', 1e6);
   t.is(it.size(), 1000);
-});
-
-test('no size is stored while a manager runs an earlier version', async (t) => {
-  const it = await measuring(t, serviceFixture());
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { features: [] } });
-  await it.writer.write([createAction('node', old)]);
-  await it.report('n1', 100);
-  t.is(it.writes.length, 0);
-  await it.writer.write([removeAction('node', old.id)]);
-  await it.report('n1', 100);
-  t.is(it.size(), 100);
 });
 
 test("an autoscaled service's size follows its samples, and sizes and decisions keep each other", async (t) => {

@@ -9,7 +9,6 @@ import { createClusterIdentity } from '../../../../agent/cluster/node/io/enroll.
 import { updateCluster } from '../../../../manager/api/control/cluster/cluster.ts';
 import { agentClusterInfo } from '../../../../manager/model/nodes/agent-cluster-info.ts';
 import { finishRotation } from '../../../../manager/model/nodes/trust.ts';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { CertificateAuthority } from '../../../../manager/nodes/ca/authority.ts';
 import { CfsslSigner } from '../../../../manager/nodes/ca/io/cfssl-signer.ts';
 import { localRoots } from '../../../../manager/nodes/ca/io/roots.ts';
@@ -153,7 +152,6 @@ test('external CAs sign in turn without a stored key, and cross-sign the rotatio
     0,
     'or nodes would renew longer-lived ones for ever',
   );
-  t.is(unsupportedFeatureInUse(store, []), 'external-ca');
   for (const path of ['/a', '/b']) {
     faults.set(path, 'down');
     t.true(isIssuedByAny(await renew(), OUTER.certificatePem));

@@ -21,15 +21,20 @@ import type { TaskStatusChange } from '../../../../shared/gen/shoal/v1/store.ts'
 import { silentLog } from '../../../../shared/log.ts';
 import { taskReason } from '../../../../shared/reasons/read.ts';
 import { errorFields } from '../../../../shared/reasons/write.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { settle } from '../../../support/manual-clock.ts';
 import {
   clusterFixture,
+  configFixture,
   networkFixture,
   nodeFixture,
   serviceFixture,
   taskFixture,
 } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
+import { addTestGates, PREVIOUS_RELEASE } from '../../../support/test-gates.ts';
+
+addTestGates();
 
 type Said = NonNullable<AgentMessage['message']>;
 type Heard = NonNullable<ManagerMessage['message']>;
@@ -470,15 +475,21 @@ test('a stream is closed if its hello is missing or is not the first message', a
   t.true(isShoalError(silent.end, 'deadline-exceeded'));
 });
 
-test('a cluster with its own address ranges rejects a node that would use the defaults', async (t) => {
-  const spec = { ...clusterFixture().spec, addressRanges: { ranges: { mesh: '10.9.0.0/18' } } };
-  const { dispatcher, clock } = await setUp([], clusterFixture({ spec }));
-  const [old, current] = [new FakeAgent(dispatcher, 'n1'), new FakeAgent(dispatcher, 'n2')];
-  old.hello({ features: ['mesh'] });
-  current.hello({ features: ['address-ranges'] });
-  await clock.advance(100);
-  t.regex(messageOf(old.end), /own address ranges, which require Shoal 0.4.0/);
-  t.is(current.end, 'open');
+test('a node cannot connect while it lacks a feature that is in use and that all nodes need', async (t) => {
+  for (const [label, expected] of [
+    ['test.managers', /^open$/],
+    ['test.nodes', /uses the label test\.nodes, for which Shoal 9\.0\.0 is required/],
+  ] as const) {
+    const { dispatcher, clock, writer } = await setUp();
+    const config = configFixture({ spec: { labels: { [label]: 'a' } } });
+    await writer.write([createAction('config', config)]);
+    const [old, current] = [new FakeAgent(dispatcher, 'n1'), new FakeAgent(dispatcher, 'n2')];
+    old.hello(PREVIOUS_RELEASE);
+    current.hello({ features: [...FEATURES] });
+    await clock.advance(100);
+    t.regex(messageOf(old.end), expected);
+    t.is(current.end, 'open');
+  }
 });
 
 test('a session without heartbeats is closed some time after its node is down', async (t) => {

@@ -2,7 +2,6 @@ import test from 'ava';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import type { TableName, Tables } from '../../../../manager/store/types.ts';
-import { ManagerMessage } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { RouteCertificate, UpdateStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -19,12 +18,10 @@ import { Agent, Manager } from './fan-out-cluster.ts';
 const NODES = ['n0', 'n1', 'n2'];
 const HASH = `$2y$05$${'a'.repeat(53)}`;
 
-const nodeOf = (id: string, isEdge = true, isCurrent = true) =>
-  nodeFixture({
-    id,
-    spec: { labels: { edge: String(isEdge) } },
-    description: { features: isCurrent ? ['http-routes'] : [] },
-  });
+const nodeOf = (id: string, isEdge = true, hasConnected = true) => ({
+  ...nodeFixture({ id, spec: { labels: { edge: String(isEdge) } } }),
+  ...(!hasConnected && { description: undefined }),
+});
 const routed = (id: string, port: number, labels = {}) =>
   serviceFixture({
     id,
@@ -69,7 +66,7 @@ const small = fc.nat(2);
 const stepArbitrary = fc.oneof(
   fc.record({ service: small, port: small }),
   fc.record({ removed: small }),
-  fc.record({ node: small, isEdge: fc.boolean(), isCurrent: fc.boolean() }),
+  fc.record({ node: small, isEdge: fc.boolean(), hasConnected: fc.boolean() }),
   fc.record({ isConstrained: fc.boolean() }),
   fc.record({ host: small, chain: small, token: small }),
   fc.record({ read: small, isPartial: fc.boolean() }),
@@ -89,7 +86,7 @@ test('each proxy node converges to the current items, and other nodes have none'
           return port === undefined ? [] : `routes/${id} ${port}`;
         });
         const isSelected = constraints === 0 || spec?.labels.edge === 'true';
-        if (routes.length === 0 || !isSelected || !description?.features.length) return [];
+        if (routes.length === 0 || !isSelected || description === undefined) return [];
         const certificates = [...store.all('certificate')].flatMap(({ id, local, order }) => [
           `certificate/${id} ${local?.chainPem}`,
           ...(order ? [`challenge/${order.challenge?.token}`] : []),
@@ -105,7 +102,8 @@ test('each proxy node converges to the current items, and other nodes have none'
       for (const step of steps) {
         if ('service' in step) put('service', routed(`s${step.service}`, step.port));
         else if ('removed' in step) remove('service', `s${step.removed}`);
-        else if ('node' in step) put('node', nodeOf(`n${step.node}`, step.isEdge, step.isCurrent));
+        else if ('node' in step)
+          put('node', nodeOf(`n${step.node}`, step.isEdge, step.hasConnected));
         else if ('isConstrained' in step) {
           const constraints = step.isConstrained ? ['node.labels.edge==true'] : [];
           put('cluster', clusterFixture({ id: 'c', spec: { httpIngress: { constraints } } }));
@@ -145,37 +143,6 @@ test('a change sends only its own item, and counts as pending until it is sent',
   );
   put('service', routed('s7', 81, { team: 'shop' }));
   t.false(agent.session?.outbox.pending);
-});
-
-test('a downgraded agent receives nothing, although the store still lists its former features', (t) => {
-  const { manager, put } = setUp();
-  put('service', routed('s', 80));
-  const bytes = manager.fanOut.openOutbox('n0', undefined, ['users']).next() ?? new Uint8Array();
-  t.like(ManagerMessage.decode(bytes).message, {
-    value: { complete: true, changes: { length: 0 } },
-  });
-});
-
-test('a node receives no routes while one of them has an option that its proxy lacks', async (t) => {
-  const { clock, manager, put } = setUp();
-  put(
-    'node',
-    nodeFixture({ id: 'n1', description: { features: ['http-routes', 'route-options'] } }),
-  );
-  const agents = ['n0', 'n1'].map((id) => new Agent(id).connect(manager));
-  const served = async (labels: object) => {
-    put('service', routed('s', 80, labels));
-    await clock.advance(20);
-    for (const agent of agents) agent.readAll();
-    return agents.map(({ items }) => items.has('routes/s'));
-  };
-  t.deepEqual(await served({}), [true, true]);
-  t.deepEqual(await served({ 'shoal.http.rate-limit': '5/s' }), [false, true]);
-  const downgraded = manager.fanOut.openOutbox('n1', undefined, ['http-routes']).next();
-  t.like(ManagerMessage.decode(downgraded ?? new Uint8Array()).message, {
-    value: { complete: true, changes: { length: 0 } },
-  });
-  t.deepEqual(await served({}), [true, true]);
 });
 
 test('a route has the hashes of its secret, and holds requests during an update', async (t) => {

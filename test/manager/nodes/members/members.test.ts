@@ -8,8 +8,11 @@ import { NodeRole } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { RaftMember } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
-import { nodeFixture } from '../../../support/objects.ts';
+import { nodeFixture, serviceFixture } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
+import { addTestGates, PREVIOUS_RELEASE } from '../../../support/test-gates.ts';
+
+addTestGates();
 
 const memberOf = (nodeId: string, raftId = `raft-${nodeId}`): RaftMember => ({
   raftId,
@@ -159,12 +162,12 @@ test('the leader removes members whose nodes were demoted or removed, and retrie
   t.is(the.clock.timers, 0);
 });
 
-test('a manager without support for users cannot join a cluster that has users', async (t) => {
+test('a manager cannot join a cluster that uses a feature that it lacks', async (t) => {
   const the = await setUp(['m1', 'm2']);
-  const old = { ...request('m2'), features: [] };
+  const old = { ...request('m2'), features: PREVIOUS_RELEASE.features };
   await the.members.join(old);
-  const user = { id: 'u', meta: undefined, spec: undefined, passwordHash: '' };
-  await the.writer.write([createAction('user', user)]);
+  const service = serviceFixture({ spec: { labels: { 'test.managers': 'a' } } });
+  await the.writer.write([createAction('service', service)]);
   const refused = await t.throwsAsync(() => the.members.join(old));
   t.true(isShoalError(refused, 'failed-precondition'));
   await the.members.join(request('m2'));

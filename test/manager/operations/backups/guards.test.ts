@@ -13,7 +13,6 @@ import {
   NodeState,
   VolumeBackupSettings,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { framedArchive, VOLUME_BACKUP_PATH } from '../../../../shared/volumes/backup-stream.ts';
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { Dice } from '../../../fuzz/dice.ts';
@@ -28,10 +27,10 @@ const DIRECTORIES: Entry[] = [
 const withFile = (data: Buffer) => tar([...DIRECTORIES, { name: 'data/f', type: '0', data }]);
 
 /** Returns a cluster whose manager has the volume `data`. */
-async function withVolume(features: readonly string[] = FEATURES) {
+async function withVolume() {
   const node = nodeFixture({
     spec: { role: NodeRole.MANAGER },
-    description: { hostname: 'h1', features: [...features] },
+    description: { hostname: 'h1' },
     status: { state: NodeState.READY },
   });
   const volumes = VolumeBackupSettings.fromPartial({ selected: ['data'] });
@@ -82,18 +81,6 @@ for (const [what, before, after] of [
     t.deepEqual(backupShrunk(the.store.cluster()), {});
   });
 }
-
-test('beside an older manager, a small backup is reported as a failure', async (t) => {
-  const the = await withVolume(FEATURES.filter((name) => name !== 'backup-guards'));
-  t.teardown(the.lead({ getFromNode: the.getFromNode }));
-  await the.run(1);
-  the.volume.archive = tar(DIRECTORIES);
-  await the.run(2);
-  t.deepEqual(timesOf(the.files, 'data'), ['010000', '020000', '030000']);
-  const status = the.store.cluster()?.backupStatus;
-  t.regex(status?.error ?? '', /suspiciously small/);
-  t.deepEqual([status?.attempt, status?.shrunk], [undefined, []]);
-});
 
 test('a deposed leader cannot replace a backup, even if the store would allow it', async (t) => {
   const the = await withVolume();

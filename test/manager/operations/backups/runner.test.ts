@@ -15,13 +15,11 @@ import {
   BackupSchedule,
   BackupStatus,
   type Cluster,
-  NodeRole,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { useCheapBackupKeys } from '../../../support/cheap-backup-keys.ts';
 import { controlFixture } from '../../../support/control.ts';
 import { nodeFixture, secretFixture } from '../../../support/objects.ts';
-import { B03E9246_FEATURES } from '../../../support/released-features.ts';
 import { soon } from '../../autoscaler/sources/support/servers.ts';
 import { HOUR_MS, noImages, scheduledCluster } from './support.ts';
 
@@ -114,29 +112,6 @@ test('the leader backs up on schedule, reports failures and removes old backups'
   await t.throwsAsync(set({ ...none, requests: 2 }), { message: /no backup target is configured/ });
   stop.abort();
   await ended;
-});
-
-test('S3 options are rejected while a manager of an earlier version would drop them', async (t) => {
-  const keys = secretFixture({ spec: { name: 'keys', data: Buffer.from('ID:KEY') } });
-  const old = nodeFixture({
-    spec: { role: NodeRole.MANAGER },
-    description: { hostname: 'old', features: [...B03E9246_FEATURES] },
-  });
-  const { control, store } = await controlFixture({ secret: [KEY, keys], node: [old] });
-  const set = (virtualHosted: boolean) => {
-    const { spec, meta } = store.cluster() ?? {};
-    const backupSchedule = {
-      target: 's3://backups',
-      endpoint: 'https://s3.example',
-      passphraseSecret: 'key',
-      credentialsSecret: 'keys',
-      virtualHosted,
-    };
-    const request = { version: meta?.version ?? 0, spec: { ...spec, backupSchedule } };
-    return control.updateCluster(UpdateClusterRequest.fromPartial(request));
-  };
-  await set(false);
-  await t.throwsAsync(set(true), { message: /virtual-hosted addressing .*: manager old / });
 });
 
 test('a backup waits for a rebooting node, and is recorded until it has ended', async (t) => {

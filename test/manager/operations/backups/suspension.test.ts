@@ -1,6 +1,5 @@
 import test from 'ava';
 import { restoredObjects } from '../../../../manager/api/control/backups/restored.ts';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
@@ -34,8 +33,6 @@ test('a restored cluster leaves the target alone, and alerts, until it is resume
   await t.throwsAsync(the.change({ requests: 2 }), { message: /shoal backup resume/ });
   t.deepEqual(files, before);
   t.deepEqual(alerts(), ['backup-suspended']);
-  const older = FEATURES.filter((name) => name !== 'backup-guards');
-  t.is(unsupportedFeatureInUse(store, older), 'backup-guards');
 
   await the.change({ suspended: false });
   await the.pass(HOUR_MS / 2);

@@ -1,6 +1,5 @@
 // Scripted plans in the simulated cluster of test/sim/operations.
 import test from 'ava';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { abandonActions } from '../../../../manager/operations/maintenance/actions.ts';
 import { checksOf } from '../../../../manager/operations/maintenance/checks.ts';
 import { planStopped } from '../../../../manager/problems/cluster.ts';
@@ -14,7 +13,6 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, isOpen } from '../../../../shared/maintenance/plan.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import {
   Client,
   type MaintenanceRequest,
@@ -300,20 +298,6 @@ test('restoring a backup cancels its plan and releases the nodes', async (t) => 
   world.commit('test', abandonActions(world.store));
   t.is(client.plan?.state, 'cancelled');
   t.false(isCordoned(node(host(1))));
-});
-
-test('a plan needs managers that support it, and keeps older ones from joining', async (t) => {
-  const { world, client, host, rest } = await start(1, 1);
-  const features = FEATURES.filter((name) => name !== 'maintenance');
-  await client.startPlan('upgrade');
-  t.is(unsupportedFeatureInUse(world.store, features), 'maintenance');
-  await rest();
-  t.is(unsupportedFeatureInUse(world.store, features), undefined);
-  host(0).describe({ features });
-  await world.run(100);
-  await t.throwsAsync(client.startPlan('reboot'), {
-    message: /cannot use cluster upgrades and coordinated reboots/,
-  });
 });
 
 test('invalid requests are rejected and store nothing', async (t) => {

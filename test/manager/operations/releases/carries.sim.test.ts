@@ -349,17 +349,10 @@ test('a target whose current copy is on another node needs both flags, also if t
   t.like(await world.deploy(back, hasBoth), { state: 'deployed' });
 });
 
-test('a node that is down or too old refuses the release before anything stops', async (t) => {
+test('a node that is down refuses the release before anything stops', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
   const nodeId = world.ready('db')[0]?.nodeId ?? '';
-  const node = world.store.get('node', nodeId);
-  const description = node?.description && {
-    ...node.description,
-    features: node.description.features.filter((name) => name !== 'data-carries'),
-  };
-  if (node) world.cluster.commit('test', [updateAction('node', { ...node, description })]);
-  await t.throwsAsync(world.submit([writer('db', 'new')], KEEP), { message: /requires 0\.5\.0/ });
   await world.cluster.cutOff(nodeId);
   await t.throwsAsync(world.submit([writer('db', 'new')], KEEP), {
     message: /has it, and is down/,

@@ -6,7 +6,6 @@ import { toStoreObject } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { StackSource } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { MAX_SOURCE_BYTES } from '../../../../shared/project/steps/release-limits.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
@@ -76,17 +75,12 @@ test('an undo restores the earlier files, and files and variables leave with the
   t.is(await stored(world), undefined);
 });
 
-test('a source is refused if it is too large or incomplete, or if a manager would drop it', async (t) => {
+test('a source is refused if it is too large or incomplete', async (t) => {
   const world = t.context;
   const submit = (source: StackSource) => world.submit(services('web:1'), { source });
   await t.throwsAsync(submit(sourceWith('x'.repeat(MAX_SOURCE_BYTES))), {
     message: /exceed 480 KiB/,
   });
   await t.throwsAsync(submit(StackSource.create()), { message: /at least one root/ });
-  world.cluster.managers[0]?.describe({
-    features: FEATURES.filter((name) => name !== 'stack-sources'),
-  });
-  await world.cluster.run(100);
-  await t.throwsAsync(submit(sourceWith('one')), { message: /cannot use stored Compose files/ });
   t.is(world.store.count('secret'), 0);
 });

@@ -2,7 +2,6 @@
 
 import anyTest, { type TestFn } from 'ava';
 import { interruptReleases } from '../../../../manager/model/services/releases.ts';
-import { unsupportedFeatureInUse } from '../../../../manager/model/version-gates.ts';
 import { releaseFailed } from '../../../../manager/problems/services.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
@@ -21,7 +20,6 @@ import {
   VERSION_OF_LABEL,
 } from '../../../../shared/labels/names.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
@@ -689,16 +687,6 @@ test('an invalid request lists every refusal and stores nothing', async (t) => {
       /^cannot create service shop_web: secret not found: none\ncannot create service shop_b: /,
   });
   t.deepEqual([world.images(), world.summary(), world.store.count('releaseSpec')], [{}, [], 0]);
-});
-
-test('an older manager blocks releases, and cannot join a cluster that has some', async (t) => {
-  const world = t.context;
-  const features = FEATURES.filter((name) => name !== 'stack-releases');
-  await world.deploy([web(1)]);
-  t.is(unsupportedFeatureInUse(world.store, features), 'stack-releases');
-  world.cluster.managers[0]?.describe({ features });
-  await world.cluster.run(100);
-  await t.throwsAsync(world.submit([web(2)]), { message: /cannot use stack releases/ });
 });
 
 test('a restore ends a release in progress without continuing or undoing it', async (t) => {

@@ -1,7 +1,7 @@
 // Tests the verdicts of releases, with the real runner on fake hosts.
 import anyTest, { type TestFn } from 'ava';
 import { storedVerdict } from '../../../../manager/operations/releases/verdict.ts';
-import { createAction, updateAction } from '../../../../manager/store/tables.ts';
+import { createAction } from '../../../../manager/store/tables.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { InputResult, type Release, Secret } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
@@ -174,19 +174,9 @@ test('a large verdict keeps its most severe results', (t) => {
   const input = (severity: string) =>
     InputResult.fromPartial({ severity, reason: 'x'.repeat(1000) });
   const inputs = [...Array.from({ length: 500 }, () => input('none')), input('failure')];
-  const stored = storedVerdict(t.context.store, { inputs, addresses: [], omitted: 0 });
+  const stored = storedVerdict({ inputs, addresses: [], omitted: 0 });
   t.is(stored?.inputs.at(-1)?.severity, 'failure');
   t.deepEqual([stored?.inputs.length, stored?.omitted], [64, 437]);
-});
-
-test('a release stores no verdict while a manager is older', async (t) => {
-  const world = t.context;
-  const [manager] = world.store.byKey('node', 'raft', 'member');
-  if (manager?.description === undefined) return t.fail();
-  const features = manager.description.features.filter((name) => name !== 'release-verdicts');
-  const description = { ...manager.description, features };
-  world.cluster.commit('test', [updateAction('node', { ...manager, description })]);
-  t.like(await world.deploy([spec('web', 'web')]), { state: 'deployed', verdict: undefined });
 });
 
 /** Stores two versions of shipped files, and returns a function that builds a spec with one of them.

@@ -271,14 +271,3 @@ for (const [status, state] of [
     await startBesideStarter(t.context, status, state);
     t.like(await t.context.untilEnded(4_000), { state: 'deployed', warnings: [] });
   });
-
-test('a broken site fails no release while a manager is older', async (t) => {
-  const world = t.context;
-  await world.deploy([site(200)]);
-  const [manager] = world.store.byKey('node', 'raft', 'member');
-  if (manager?.description === undefined) return t.fail();
-  const features = manager.description.features.filter((name) => name !== 'site-visits');
-  const description = { ...manager.description, features };
-  world.cluster.commit('test', [updateAction('node', { ...manager, description })]);
-  t.is((await world.deploy([site(500)])).state, 'deployed');
-});

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { MAX_SUBNETS } from '../../../../manager/scheduling/allocator/growth.ts';
 import { runAllocator } from '../../../../manager/scheduling/allocator/runner.ts';
-import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, removeAction } from '../../../../manager/store/tables.ts';
 import type { ReadView, Writer } from '../../../../manager/store/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { type Network, type Service, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -151,36 +151,6 @@ test('a network with a user-specified IPv4 subnet does not grow', async (t) => {
   );
   t.deepEqual(subnetsOf(store, network), ['10.0.0.0/29']);
   t.is(waiting(store)[0]?.status?.err, 'network app has no free address in 10.0.0.0/29');
-  await stop();
-});
-
-test('a full network of an earlier version grows after the last node is upgraded', async (t) => {
-  const network = {
-    ...overlay('app'),
-    vni: 4097,
-    ipam: [{ subnet: '10.0.1.0/29', gateway: '10.0.1.1', range: '', auxAddresses: {} }],
-  };
-  const service = serviceOn(network);
-  const node = ['a', 'b'].map((hostname) => nodeFixture({ description: { hostname } }));
-  const { store, stop, write } = await allocating(
-    {},
-    { node, network: [network], service: [service], task: tasksOf(service, 5) },
-  );
-  for (const { id, description } of node) {
-    t.deepEqual(
-      waiting(store).map(({ status }) => status?.err),
-      [
-        `network app has no free address in 10.0.1.0/29, and it cannot grow because node ${description?.hostname} runs an older version of Shoal: upgrade or remove it`,
-      ],
-    );
-    const upgraded = nodeFixture({
-      ...store.get('node', id),
-      description: { ...description, features: [...FEATURES] },
-    });
-    await write(updateAction('node', upgraded));
-  }
-  t.deepEqual(subnetsOf(store, network), ['10.0.1.0/29', '10.0.2.0/24']);
-  t.is(waiting(store).length, 0);
   await stop();
 });
 

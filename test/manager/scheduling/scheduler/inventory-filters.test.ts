@@ -5,7 +5,9 @@ import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { nodeFixture, taskFixture } from '../../../support/objects.ts';
-import { B03E9246_FEATURES } from '../../../support/released-features.ts';
+import { addTestGates, PREVIOUS_RELEASE } from '../../../support/test-gates.ts';
+
+addTestGates();
 
 const INVENTORY = {
   addresses: ['10.0.0.1'],
@@ -52,19 +54,17 @@ test('a task needs a node with its devices, GPUs and addresses', (t) => {
   t.is(refusal(withLabel('gpus', 'all'), { inventory: {} }), 'no GPU in a CDI file on 1 node');
 });
 
-test('an older node receives no task with a host address or a container option', (t) => {
-  for (const task of [withPort('127.0.0.1'), withLabel('secret-env', 'A=a')]) {
-    t.is(
-      refusal(task, { features: [...B03E9246_FEATURES] }),
-      'Shoal is older than 0.3.0 on 1 node',
-    );
-  }
-});
-
 test('host-mode ports conflict only if their addresses overlap', (t) => {
   const fits = (a: string, b: string) => refusal(withPort(a), {}, [withPort(b)]) === undefined;
   t.true(fits('127.0.0.1', '10.0.0.1,::1'));
   t.false(fits('::1', '10.0.0.1,::1'));
   t.false(fits('', '127.0.0.1'));
   t.false(fits('127.0.0.1', ''));
+});
+
+test('a task with a gated feature needs a node that announces the feature', (t) => {
+  const task = taskFixture({ serviceLabels: { 'test.managers': 'a' } });
+  t.regex(refusal(task, PREVIOUS_RELEASE) ?? '', /9\.0\.0/);
+  t.is(refusal(task, { features: [...FEATURES] }), undefined);
+  t.is(refusal(taskFixture(), PREVIOUS_RELEASE), undefined);
 });

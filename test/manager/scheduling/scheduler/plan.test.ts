@@ -5,7 +5,6 @@ import type { ClusterView } from '../../../../manager/scheduling/scheduler/clust
 import { type Group, groupKey, plan } from '../../../../manager/scheduling/scheduler/plan.ts';
 import { claimOf, MutableUsage } from '../../../../manager/scheduling/scheduler/usage.ts';
 import {
-  ImagePolicy,
   type Node,
   NodeAvailability,
   NodeState,
@@ -14,10 +13,8 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { configNetworkEntries } from '../../../../shared/model/network/node-local.ts';
-import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../../support/objects.ts';
 import fc from '../../../support/properties.ts';
-import { B03E9246_FEATURES } from '../../../support/released-features.ts';
 
 const GIB = 1024 ** 3;
 
@@ -290,39 +287,11 @@ test('plan() assigns tasks only to hosts that can attach their networks, and rep
   });
 });
 
-test('plan() assigns tasks with a stop-after policy only to hosts that support it', (t) => {
-  const [old, fit] = nodes(2);
-  if (old === undefined || fit === undefined) return t.fail();
-  const description = { ...fit.description, features: [...FEATURES] } as typeof fit.description;
-  const alone = [group(1, {}, { serviceLabels: { 'shoal.partition': 'stop-after 1m' } })];
-  t.deepEqual(spread(plan(cluster([old, { ...fit, description }]), alone)), { [fit.id]: 1 });
-  t.like(plan(cluster([old]), alone)[0], {
-    kind: 'wait',
-    err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
-  });
-});
-
 test('plan() skips hosts that would drop the network options of a task', (t) => {
   const networks = [{ target: 'bridge', driverOptions: { a: 'b' } }];
   t.like(plan(cluster(nodes(1)), [group(1, { networks })])[0], {
     err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
   });
-});
-
-test('plan() skips hosts that would mount a driver-backed secret empty', (t) => {
-  t.like(plan(cluster(nodes(1)), [{ ...group(1), hasDriverSecrets: true }])[0], {
-    err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
-  });
-});
-
-test('plan() skips nodes that would ignore the image policy of the cluster', (t) => {
-  const old = nodeFixture();
-  const fit = nodeFixture({ description: { features: [...B03E9246_FEATURES] } });
-  const withPolicy = (keysPem: string[]) => [
-    { ...group(2), imagePolicy: ImagePolicy.fromPartial({ keysPem }) },
-  ];
-  t.deepEqual(spread(plan(cluster([old, fit]), withPolicy(['key']))), { [fit.id]: 2 });
-  t.deepEqual(spread(plan(cluster([old, fit]), withPolicy([]))), { [old.id]: 1, [fit.id]: 1 });
 });
 
 test('plan() does not filter by a plugin type that a node does not report', (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { forwardAuthUrl, parseForwardAuth } from '../../../../shared/model/http/forward-auth.ts';
-import { routeErrors, routeGates, routesOf } from '../../../../shared/model/http/routes.ts';
+import { routeErrors, routesOf } from '../../../../shared/model/http/routes.ts';
 import { stackOf } from '../../../support/compose.ts';
 import fc from '../../../support/properties.ts';
 
@@ -10,7 +10,7 @@ const labels = (url: string | undefined, headers?: string) => ({
   ...(headers !== undefined && { 'shoal.http.forward-auth-headers': headers }),
 });
 
-test('the target and its headers are parsed, and need a newer proxy', (t) => {
+test('the target and its headers are parsed', (t) => {
   const routes = routesOf(labels('http://Sso_auth?rd=https://a.test/', 'Remote-User, remote-user'));
   t.like(routes, [
     {
@@ -18,7 +18,6 @@ test('the target and its headers are parsed, and need a newer proxy', (t) => {
       forwardAuthHeaders: ['remote-user'],
     },
   ]);
-  t.true(routeGates(labels('http://auth')).includes('route-options'));
 });
 
 test('an invalid value leaves the service without routes', (t) => {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { routeErrors, routeGates, routesOf } from '../../../../shared/model/http/routes.ts';
+import { routeErrors, routesOf } from '../../../../shared/model/http/routes.ts';
 
 const labelsOf = (options: Record<string, string>) =>
   Object.fromEntries(Object.entries(options).map(([key, value]) => [`shoal.http.${key}`, value]));
@@ -7,7 +7,6 @@ const labelsOf = (options: Record<string, string>) =>
 test('an internal route needs no host name, and has no redirect and a long timeout', (t) => {
   const labels = labelsOf({ internal: 'true', port: '8000' });
   t.like(routesOf(labels), [{ hosts: [], port: 8000, redirect: false, timeoutMs: 3_600_000 }]);
-  t.true(routeGates(labels).includes('internal-routes'));
   t.like(routesOf(labelsOf({ internal: 'true', timeout: '60s' })), [{ timeoutMs: 60_000 }]);
 });
 

@@ -1,12 +1,7 @@
 import test from 'ava';
 import { isBelow } from '../../../../shared/model/http/option-conflicts.ts';
 import { ROUTE_OPTION_NAMES, ROUTE_OPTIONS } from '../../../../shared/model/http/route-options.ts';
-import {
-  routeErrors,
-  routeGates,
-  routePorts,
-  routesOf,
-} from '../../../../shared/model/http/routes.ts';
+import { routeErrors, routePorts, routesOf } from '../../../../shared/model/http/routes.ts';
 import fc, { anyCharacter } from '../../../support/properties.ts';
 
 type Options = Readonly<Record<string, string>>;
@@ -192,14 +187,7 @@ test('in accepted routes, an unguarded route reaches a guarded path only as a lo
   );
 });
 
-test('an option needs its gate even with its default value', (t) => {
-  t.deepEqual(routeGates(labelsOf({ sticky: 'true' })), ['http-routes']);
-  t.deepEqual(routeGates(labelsOf({ compress: 'false' })), ['http-routes', 'route-options']);
-  t.deepEqual(routeGates(labelsOf({ compress: 'maybe' })), []);
-});
-
-test('a queue needs its gate, and a fixed limit is a positive integer', (t) => {
-  t.deepEqual(routeGates(labelsOf({ queue: 'false' })), ['http-routes', 'route-queues']);
+test('a fixed limit of a queue is a positive integer', (t) => {
   for (const queue of ['0', '-1', '1.5', '1e3', '10001', 'auto']) {
     t.regex(routeErrors(labelsOf({ queue })).join(), /from 1 to 10000/, queue);
   }

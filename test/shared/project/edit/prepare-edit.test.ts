@@ -66,7 +66,8 @@ async function cliChange(
 }
 
 async function deploy(change: StackChange): Promise<void> {
-  await applyEdit(engine, { ...change, ...change.storage });
+  if (change.source === undefined) throw new Error('the images of the change are not built');
+  await applyEdit(engine, { ...change, ...change.storage, source: change.source });
   await untilReleased(engine, change.stack);
 }
 

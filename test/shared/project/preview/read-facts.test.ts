@@ -39,7 +39,7 @@ for (const [title, key, name, states, expected] of [
 ] as const) {
   test(`readStorageStates(): ${title}`, async (t) => {
     const Nodes = states.map((state, at) => ({ ID: `n${at}`, Sources: { [name]: state } }));
-    const api = clusterWith({ '/cluster/bind-sources': { Features: [], Nodes } });
+    const api = clusterWith({ '/cluster/bind-sources': { Nodes } });
     const found = await readStorageStates(
       api,
       specTransition(specsOf(`${key}:/data`), specsOf()),

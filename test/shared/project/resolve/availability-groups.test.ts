@@ -2,7 +2,6 @@ import test from 'ava';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import {
-  checkGroupSupport,
   groupDiscoveryNotes,
   groupSuggestions,
   misspelledGroupNotes,
@@ -58,13 +57,6 @@ test('a new member with a health check and a virtual IP gets a warning', (t) => 
     groupDiscoveryNotes([plain, { ...checked, EndpointSpec: { Mode: 'dnsrr' } }], []),
     [],
   );
-});
-
-test('a group is refused if a manager would ignore it', (t) => {
-  const member = { ...service('etcd1'), ...GROUPED };
-  t.throws(() => checkGroupSupport([member], new Set()), { message: /app2_etcd1 .* upgrade/ });
-  t.notThrows(() => checkGroupSupport([member], new Set(['availability-groups'])));
-  t.notThrows(() => checkGroupSupport([service('etcd1')], new Set()));
 });
 
 const member = (key: string, group = 'etcd') => ({

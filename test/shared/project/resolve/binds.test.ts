@@ -30,8 +30,8 @@ import { unpack } from '../../../../shared/shipped/io/package.ts';
 type Cluster = Readonly<{
   /** The states of a source on the nodes n1, n2 and n3. Other sources are missing. `.` is the project's directory. */
   sources?: Readonly<Record<string, readonly SourceState[]>>;
-  /** The results of a comparison on those nodes, or `no route` for a manager of version 0.6.0. */
-  copies?: readonly BindCopyJson[] | 'no route';
+  /** The results of a comparison on those nodes. */
+  copies?: readonly BindCopyJson[];
   live?: readonly ServiceSpecJson[];
   down?: string;
   replicated?: readonly string[];
@@ -39,7 +39,6 @@ type Cluster = Readonly<{
   /** Whether the caller is an operator whose scope includes the volumes. */
   isScoped?: boolean;
   isRemote?: boolean;
-  features?: readonly string[];
   meaningOf?: MeaningOf;
   singleNode?: true | string;
 }>;
@@ -81,7 +80,6 @@ function project(t: ExecutionContext, script = '') {
         ...(ID === cluster.down && { Sources: {}, Problem: 'it is down', Down: true }),
       }));
       return {
-        Features: cluster.features ?? ['stack-binds', 'volume-copies'],
         ...(cluster.isScoped
           ? { VolumeNodes: Nodes, RecordedVolumes: ['app_two'] }
           : usesHosts && { Nodes }),
@@ -89,7 +87,6 @@ function project(t: ExecutionContext, script = '') {
     };
     const post = async () => {
       const { copies = [] } = cluster;
-      if (copies === 'no route') throw Object.assign(new Error('page not found'), { status: 404 });
       return { Nodes: copies.map((Copy, at) => ({ ID: NODES[at], Hostname: NODES[at], Copy })) };
     };
     const binds = new StackBinds({ get: get as never }, 'app', directory, {
@@ -553,20 +550,6 @@ test('a volume that lacks the deployed files gets new tasks', async (t) => {
   t.deepEqual(planBinds(updates, NO_CHOICES).restarts, ['app_web']);
 });
 
-test('a written volume on a node of version 0.6.0 is a conflict as a whole', async (t) => {
-  const { plan } = await edited(t);
-  for (const copies of [[{ State: 'outdated' }], 'no route'] as const) {
-    t.like(await plan({ copies, sources: { [DATA]: ['present'] } }), { isUpdated: true, text: '' });
-    const written = { copies, sources: { [DATA]: ['written'] } } as const;
-    t.regex(
-      (await plan(written, { overwrite: ['.'] })).refusals.join(),
-      /Upgrade that node.* --keep-file \.\/data$/,
-    );
-    const kept = await plan(written, { keep: ['data'] });
-    t.deepEqual([kept.isUpdated, kept.refusals, kept.preparations], [false, [], []]);
-  }
-});
-
 test('a source that can no longer be shipped is refused until it is kept', async (t) => {
   const { plan, shell } = await edited(t);
   shell('truncate -s 101M data/large');
@@ -612,20 +595,18 @@ test('replicas have no copy of their own of a replicated bind', async (t) => {
   t.deepEqual((await resolve(services, { replicated: [DATA, 'app_one'] })).notes, []);
 });
 
-test('services with the Swarm meaning and clusters with older managers keep their binds', async (t) => {
+test('services with the Swarm meaning keep their binds', async (t) => {
   const { resolve } = project(t);
   const services = { a: { volumes: ['./data:/data'] }, b: { volumes: ['./data:/data'] } };
-  for (const cluster of [{ meaningOf: () => 'swarm' as const }, { features: [] }]) {
-    const { mounts, groups, notes } = await resolve(services, cluster);
-    t.deepEqual(
-      [mounts, groups],
-      [
-        ['./data /data', './data /data'],
-        [undefined, undefined],
-      ],
-    );
-    t.regex(notes.join(), /each node has its own copy of \.\/data/);
-  }
+  const { mounts, groups, notes } = await resolve(services, { meaningOf: () => 'swarm' });
+  t.deepEqual(
+    [mounts, groups],
+    [
+      ['./data /data', './data /data'],
+      [undefined, undefined],
+    ],
+  );
+  t.regex(notes.join(), /each node has its own copy of \.\/data/);
 });
 
 test('a group is transitive, and has the constraints and reservations of all members', async (t) => {

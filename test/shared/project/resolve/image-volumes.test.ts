@@ -74,14 +74,14 @@ test("a service with an image's volume equals its Compose file, and keeps the po
   const { spec } = await resolve({ tmpfs: '/run:exec' });
   const read = readStack(writeStack([spec], 'app', String), 'app', ALL_COMPOSE).services;
   t.deepEqual(read.map(mountsOf), [mountsOf(spec)]);
-  t.is(withVolumePolicy(spec, new Set(['volume-copies'])), spec);
+  t.is(withVolumePolicy(spec), spec);
   t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
 });
 
 test('a deployed service gets the policy follow with its first named volume', async (t) => {
   const named = (await resolve({ volumes: [`rows:${TARGET}`] })).spec;
   const policyAfter = (live: ServiceSpecJson) =>
-    updatingVolumePolicy(named, live, new Set(['volume-copies'])).Labels?.['shoal.place-volume'];
+    updatingVolumePolicy(named, live).Labels?.['shoal.place-volume'];
   const { spec } = await resolve({});
   t.is(policyAfter(spec), 'follow');
   t.is(policyAfter(named), undefined, 'it already had a volume');

@@ -46,8 +46,7 @@ function plan(text: string, responses: Record<string, unknown> = {}, wasReplicat
   const live = wasReplicated
     ? services.map((one) => withResolvedMounts(one, new Set(['shop_data'])))
     : [];
-  const features = new Set(['volume-conversion']);
-  return replicationSteps(api, { stack: 'shop', project, services, live, features });
+  return replicationSteps(api, { stack: 'shop', project, services, live });
 }
 
 test('a file without the line needs no steps', async (t) => {

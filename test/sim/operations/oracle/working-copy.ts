@@ -45,14 +45,13 @@ export function workingCopyRule(world: World): Observer {
       }
       for (const { volume, nodeId, move } of moves) {
         if (nodeId !== task.nodeId || move === undefined) continue;
-        const { disk, description } = world.host(move.toNodeId);
+        const { disk } = world.host(move.toNodeId);
         if (!disk.staged.has(`${volume}/${move.id}`))
           yield `${name} before the first pass of ${volume} has ended`;
         // An update can replace the task between the fetch and the stop.
         const repository = task.spec?.container?.image.replace(/:.*/, ':') ?? '';
         const hasImage = [...disk.images].some((image) => image.startsWith(repository));
-        if (!hasImage && description.features.includes('move-images'))
-          yield `${name} before ${move.toNodeId} has its image`;
+        if (!hasImage) yield `${name} before ${move.toNodeId} has its image`;
       }
     }
   });

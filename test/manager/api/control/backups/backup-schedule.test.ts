@@ -1,8 +1,7 @@
 import test from 'ava';
-import { NodeRole, type VolumeBackupSettings } from '../../../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../../../shared/version-gates/table.ts';
+import type { VolumeBackupSettings } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture } from '../../../../support/control.ts';
-import { clusterFixture, nodeFixture, secretFixture } from '../../../../support/objects.ts';
+import { clusterFixture, secretFixture } from '../../../../support/objects.ts';
 
 test('the secrets of the backup schedule cannot be removed until it is disabled', async (t) => {
   const names = ['key', 'keys', 'roots'];
@@ -51,12 +50,8 @@ test('the selection of volumes is validated, and the last backups belong to thei
   t.deepEqual(the.store.cluster()?.backupStatus?.lastOfVolumes, []);
 });
 
-test('a restic target needs fitting credentials, and managers that support it', async (t) => {
-  const features = FEATURES.filter((name) => name !== 'restic-targets');
+test('a restic target needs fitting credentials', async (t) => {
   const the = await controlFixture({
-    node: [
-      nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'old', features } }),
-    ],
     secret: [secretFixture({ spec: { name: 'key', data: Buffer.from('passphrase') } })],
   });
   const schedule = (target: string, credentialsSecret = '') => {
@@ -66,5 +61,5 @@ test('a restic target needs fitting credentials, and managers that support it', 
   };
   await t.throwsAsync(schedule('restic:sftp:nas:shoal', 'key'), { message: /private SSH key/ });
   await t.throwsAsync(schedule('restic:s3:s3.example/bucket'), { message: /S3 credentials/ });
-  await t.throwsAsync(schedule('restic:/backups'), { message: /restic repository: manager old / });
+  await t.notThrowsAsync(schedule('restic:/backups'));
 });

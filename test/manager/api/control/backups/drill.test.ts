@@ -4,7 +4,6 @@ import { Dialer, dialerDeps } from '../../../../../manager/integrations/outbound
 import { agentClusterInfo } from '../../../../../manager/model/nodes/agent-cluster-info.ts';
 import { hostOf } from '../../../../../manager/model/nodes/items.ts';
 import { acmeSettingsOf } from '../../../../../manager/model/routes/certificates.ts';
-import { unsupportedFeatureInUse } from '../../../../../manager/model/version-gates.ts';
 import { itemOf } from '../../../../../manager/nodes/dispatcher/item-of.ts';
 import { filtersOf } from '../../../../../manager/scheduling/scheduler/filters.ts';
 import { separateGroupOf } from '../../../../../manager/scheduling/scheduler/group.ts';
@@ -20,7 +19,6 @@ import {
 } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../../../../shared/model/cluster/cluster-spec.ts';
 import type { ManagerStart } from '../../../../../shared/process/manager-start.ts';
-import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import {
   networkFixture,
   nodeFixture,
@@ -118,8 +116,6 @@ test('a drill knows no address of the original nodes, and has no setting that na
   t.deepEqual([...gone, acmeSettingsOf(store), hostOf(old), record?.order].filter(Boolean), []);
   t.deepEqual([old.status?.address, record?.staleTxt], ['', []]);
   t.true(agentClusterInfo(store).drill);
-  const older = FEATURES.filter((name) => name !== 'drills');
-  t.is(unsupportedFeatureInUse(store, older), 'drills');
 });
 
 test('a restore fails if the store rejects the isolation of a drill', async (t) => {
@@ -215,9 +211,5 @@ for (const [title, fields, obstacle] of TASKS) {
     const filters = filtersOf(task, group);
     const reason = filters.find(({ key }) => key.startsWith('drill '))?.explain(1);
     t.deepEqual(reason, obstacle && { code: 'not-in-drill', obstacle });
-    t.true(
-      filters.some(({ key }) => key.endsWith('drills')),
-      'and never on an older node',
-    );
   });
 }

@@ -3,17 +3,15 @@ import { AuditLog } from '../../../../../manager/api/audit/audit-log.ts';
 import { AuthorizedControl } from '../../../../../manager/api/control/authorized-control.ts';
 import { listRoutes } from '../../../../../manager/integrations/traffic/route-status.ts';
 import { listensOnNoRoute } from '../../../../../manager/model/routes/route-readiness.ts';
-import { createAction } from '../../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { CreateRequest, UpdateClusterRequest } from '../../../../../shared/gen/shoal/v1/control.ts';
 import type { HttpIngressSettings } from '../../../../../shared/gen/shoal/v1/ingress.ts';
-import { NodeRole, Task } from '../../../../../shared/gen/shoal/v1/objects.ts';
+import { Task } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import { controlFixture } from '../../../../support/control.ts';
 import { memoryAudit } from '../../../../support/memory-audit.ts';
 import { nodeFixture, serviceFixture, storeObject, taskOf } from '../../../../support/objects.ts';
-import { applyDirect } from '../../../../support/store.ts';
 
 const USERS = `ann:$2y$05$${'a'.repeat(53)}\n`;
 const TASK = { container: { image: 'web:1' } };
@@ -86,36 +84,6 @@ test('a host name that redirects has the same conflict and scope rules', async (
   await t.throwsAsync(createAsTeam('b_web', route('www.x.test', { path: '/login', ...redirect })), {
     message: /outside the scope/,
   });
-});
-
-test('a new option waits for all nodes, because an older proxy would ignore it', async (t) => {
-  const description = { hostname: 'old', shoalVersion: '0.2.0', features: ['http-routes'] };
-  const { createService } = await setUp({ node: [nodeFixture({ id: 'w', description })] });
-  await createService({ name: 'a', labels: route('x.test', { sticky: 'true' }) });
-  await t.throwsAsync(createService({ name: 'b', labels: route('y.test', { hsts: 'true' }) }), {
-    message: /options of HTTP routes: node old runs Shoal 0\.2\.0/,
-  });
-});
-
-test('an older node that joins later is reported instead of counted as a proxy', async (t) => {
-  const { createService, store } = await setUp();
-  await createService({ name: 'a', labels: route('x.test', { hsts: 'true' }) });
-  const traffic = {
-    recent: () => undefined,
-    recentSince: () => undefined,
-    queue: () => undefined,
-    isSilent: () => false,
-    healthOf: () => undefined,
-  };
-  const { proxies } = listRoutes(store, traffic);
-  const description = { hostname: 'old', features: ['http-routes'] };
-  applyDirect(store, [createAction('node', nodeFixture({ id: 'w', description }))]);
-  const listed = listRoutes(store, traffic);
-  t.is(listed.proxies, proxies);
-  t.regex(
-    listed.problems.find(({ nodeId }) => nodeId === 'w')?.message ?? '',
-    /requires Shoal 0\.3\.0/,
-  );
 });
 
 test('a task that does not listen is detected despite a route that redirects', (t) => {
@@ -206,7 +174,7 @@ test('only the first route replaces tasks', async (t) => {
   t.is((await update('a', {})).specVersion, 2);
 });
 
-test('the first route makes the update order automatic, once all managers support that', async (t) => {
+test('the first route makes the update order automatic', async (t) => {
   const stored = serviceFixture({ spec: { name: 'old', labels: route('old.test'), task: TASK } });
   const { createService, update, service } = await setUp({ service: [stored] });
   await createService({ name: 'a', labels: route('a.test') });
@@ -215,14 +183,6 @@ test('the first route makes the update order automatic, once all managers suppor
   t.falsy((await service('b')).automaticOrder);
   t.true((await update('b', { labels: route('b.test') })).automaticOrder);
   t.falsy((await update('old', { labels: route('new.test') })).automaticOrder);
-
-  const node = nodeFixture({
-    spec: { role: NodeRole.MANAGER },
-    description: { features: ['http-routes'] },
-  });
-  const mixed = await setUp({ node: [node] });
-  await mixed.createService({ name: 'a', labels: route('a.test') });
-  t.falsy((await mixed.service('a')).automaticOrder);
 });
 
 test('a route is rejected for a service that the proxies cannot reach', async (t) => {
@@ -394,24 +354,18 @@ test('the list of routes explains an unreachable target of forward-auth', async 
 
 test('labels that an earlier version stored do not prevent updates', async (t) => {
   const labels = { 'shoal.http.router': 'x' };
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER } });
-  const { update, createService } = await setUp({
-    node: [old],
+  const { update } = await setUp({
     service: [serviceFixture({ spec: { name: 'a', labels } })],
   });
   await update('a', { labels, task: { container: { image: 'web:2' } } });
   await t.throwsAsync(update('a', { labels: { ...labels, ...route('x.test') } }), {
     message: /router is unknown/,
   });
-  await t.throwsAsync(createService({ labels: route('x.test') }), {
-    message: /cannot use HTTP routes: manager/,
-  });
 });
 
 test('constraints that would stop all proxies are rejected', async (t) => {
   const node = nodeFixture({
     spec: { labels: { edge: 'true' } },
-    description: { features: ['http-routes'] },
   });
   const { configure, createService } = await setUp({ node: [node] });
   await createService({ labels: route('x.test') });

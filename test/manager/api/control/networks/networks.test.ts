@@ -3,17 +3,14 @@ import {
   checkNetworkSpec,
   completeNetworkSpec,
 } from '../../../../../manager/api/control/validation/network-spec.ts';
-import { updateAction } from '../../../../../manager/store/tables.ts';
 import { type ErrorCode, isShoalError } from '../../../../../shared/errors.ts';
 import {
   type IpamConfig,
   NetworkSpec,
-  type NodeDescription,
-  NodeRole,
   TaskState,
 } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture } from '../../../../support/control.ts';
-import { networkFixture, nodeFixture, taskFixture } from '../../../../support/objects.ts';
+import { networkFixture, taskFixture } from '../../../../support/objects.ts';
 import type { MessageInitShape } from '../../../../support/types.ts';
 
 const refused: [MessageInitShape<typeof NetworkSpec>, string, ErrorCode?][] = [
@@ -125,26 +122,6 @@ for (const [ipam, message] of refusedIpam) {
     t.throws(() => checkNetworkSpec(completeNetworkSpec(spec)), { message });
   });
 }
-
-test('an IPv6 network requires support from all managers', async (t) => {
-  const old = nodeFixture({
-    spec: { role: NodeRole.MANAGER },
-    description: { hostname: 'h1', features: ['users'] },
-  });
-  const { createNetwork, store, writer } = await controlFixture({ node: [old] });
-  const spec = { name: 'six', ipv6: true, ipam: [{ subnet: 'fd00:9::/64' }] };
-  await t.throwsAsync(createNetwork(spec), {
-    message:
-      /^cannot use IPv6 networks: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
-  });
-  await t.throwsAsync(createNetwork({ name: 'lan', driver: 'macvlan' }), {
-    message: /^cannot use swarm-scoped bridge, macvlan and ipvlan networks/,
-  });
-  const description = { ...old.description, features: ['ipv6-networks'] } as NodeDescription;
-  const known = store.get('node', old.id) ?? old;
-  await writer.write([updateAction('node', { ...known, description })]);
-  t.like(store.get('network', await createNetwork(spec)), { spec: { ipv6: true } });
-});
 
 test('a VXLAN ID can be used by only one network', async (t) => {
   const { createNetwork } = await controlFixture();

@@ -1,10 +1,8 @@
 import test from 'ava';
 import { readProblems } from '../../../../../manager/api/control/reads/problems.ts';
-import type { ConsensusStatus } from '../../../../../manager/raft/client/consensus.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { ShoalError } from '../../../../../shared/errors.ts';
 import { Alert, VolumeLocation } from '../../../../../shared/gen/shoal/v1/objects.ts';
-import { RaftMember } from '../../../../../shared/gen/shoal/v1/peer.ts';
 import { HTTP_HOST_LABEL } from '../../../../../shared/labels/names.ts';
 import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import { clusterFixture, nodeFixture, serviceFixture } from '../../../../support/objects.ts';
@@ -86,22 +84,4 @@ test('readProblems() marks the last known problems of a manager without a quorum
     read.problems.map(({ id }) => id),
     ['no-quorum/c', ...ALL.toSorted()],
   );
-});
-
-test('readProblems() does not pass off the list of an older leader as complete', async (t) => {
-  const deps = await cluster();
-  const isUnknownUnder = async (nodeId: string) => {
-    const member = RaftMember.fromPartial({ raftId: 'r', nodeId });
-    const members = [{ member, learner: false, active: true, matchIndex: 0 }];
-    const status: ConsensusStatus = {
-      ...deps.consensus.status(),
-      isLeader: false,
-      leaderRaftId: 'r',
-      members,
-    };
-    const consensus = { readBarrier: async () => 0, status: () => status };
-    const { problems } = await readProblems({ ...deps, consensus }, SOCKET_CALLER);
-    return problems.some(({ kind }) => kind === 'health-unknown');
-  };
-  t.deepEqual([await isUnknownUnder('old'), await isUnknownUnder('new')], [true, false]);
 });

@@ -7,7 +7,6 @@ import {
   TaskState,
   type UpdateStatus,
 } from '../../../../../shared/gen/shoal/v1/objects.ts';
-import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import { controlFixture } from '../../../../support/control.ts';
 import { nodeFixture, taskFixture } from '../../../../support/objects.ts';
 import type { MessageInitShape } from '../../../../support/types.ts';
@@ -124,11 +123,7 @@ for (const [before, action, after] of [
 }
 
 test('an update with a canary analysis keeps its rollback target from the start', async (t) => {
-  const { update, service, id, store, writer } = await setUp();
-  for (const node of [...store.all('node')]) {
-    const description = node.description && { ...node.description, features: [...FEATURES] };
-    await writer.write([updateAction('node', { ...node, description })]);
-  }
+  const { update, service, id } = await setUp();
   const spec = (image: string) => ({ labels: ANALYZED, task: { container: { image } } });
   await update(spec('web:2'));
   await update({ ...spec('web:2'), mode: { $case: 'replicated', value: { replicas: 5 } } });

@@ -2,13 +2,12 @@ import test from 'ava';
 import { createAction, updateAction } from '../../../../../manager/store/tables.ts';
 import { isShoalError } from '../../../../../shared/errors.ts';
 import {
-  NodeRole,
   type Service,
   ServiceSpec,
   TaskState,
 } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { controlFixture, idOf } from '../../../../support/control.ts';
-import { networkFixture, nodeFixture, storeObject, taskOf } from '../../../../support/objects.ts';
+import { networkFixture, storeObject, taskOf } from '../../../../support/objects.ts';
 
 const image = (name: string) => ({ task: { container: { image: name } } });
 
@@ -23,40 +22,6 @@ test('a service is created, read by id, name and prefix, and removed', async (t)
   const error = await t.throwsAsync(service('web'), { message: 'service web not found' });
   t.true(isShoalError(error, 'not-found'));
   await t.throwsAsync(remove('service', 'web'), { message: 'service web not found' });
-});
-
-test('a stop-after partition policy requires support from all managers', async (t) => {
-  const old = nodeFixture({
-    spec: { role: NodeRole.MANAGER },
-    description: { hostname: 'h1', features: ['users'] },
-  });
-  const { createService } = await controlFixture({ node: [old] });
-  await createService({ name: 'plain', labels: { 'shoal.partition': 'keep' } });
-  const labels = { 'shoal.partition': 'stop-after 1m' };
-  await t.throwsAsync(createService({ name: 'db', labels }), {
-    message:
-      /^cannot use partition policies: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
-  });
-});
-
-test('mount and network options are rejected while an older manager would drop them', async (t) => {
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'h1' } });
-  const { createService } = await controlFixture({ node: [old] });
-  const mounting = (mount: object) => ({
-    container: { image: 'web:1', mounts: [{ target: '/m', ...mount }] },
-  });
-  await createService({ name: 'plain', task: mounting({ type: 'tmpfs', tmpfs: { mode: 0o700 } }) });
-  for (const task of [
-    mounting({ type: 'tmpfs', tmpfs: { options: ['exec'] } }),
-    mounting({ type: 'bind', source: '/a', bind: { readOnlyNonRecursive: true } }),
-    mounting({ type: 'bind', source: '/a', bind: { readOnlyForceRecursive: true } }),
-    { container: { image: 'web:1' }, networks: [{ target: 'bridge', driverOptions: { a: 'b' } }] },
-  ]) {
-    await t.throwsAsync(createService({ name: 'db', task }), {
-      message:
-        /^cannot use driver-opt, bind-recursive or tmpfs options: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
-    });
-  }
 });
 
 test('reads wait for the leader unless stale reads are allowed', async (t) => {
@@ -84,14 +49,8 @@ test("a duplicate name is rejected with Swarm's message, even for concurrent req
   t.is(store.count('service'), 1);
 });
 
-test('a network policy must be valid and requires support from all managers', async (t) => {
-  const old = nodeFixture({ description: { hostname: 'h1' }, spec: { role: NodeRole.MANAGER } });
-  const { createService, store } = await controlFixture({ node: [old] });
-  const labels = { 'shoal.allow-from': 'web' };
-  await t.throwsAsync(createService({ name: 'db', labels }), {
-    message:
-      /^cannot use network policies: manager h1 runs Shoal 0\.1\.0, and this feature requires 0\.2\.0/,
-  });
+test('a network policy must be valid', async (t) => {
+  const { createService, store } = await controlFixture();
   await t.throwsAsync(createService({ name: 'db', labels: { 'shoal.allow-from': 'a b' } }), {
     message: /"a b" is not a valid service name/,
   });
@@ -537,12 +496,8 @@ test('a service with thousands of placement preferences is rejected', async (t) 
   });
 });
 
-test('pre_start steps are validated, and require support from all managers', async (t) => {
+test('pre_start steps are validated', async (t) => {
   const preStart = { steps: [{ args: ['migrate'] }] };
-  const old = nodeFixture({ spec: { role: NodeRole.MANAGER }, description: { hostname: 'h1' } });
-  await t.throwsAsync((await controlFixture({ node: [old] })).createService({ preStart }), {
-    message: /^cannot use pre_start steps: manager h1 runs .* requires 0\.3\.0/,
-  });
   const { createService } = await controlFixture();
   const second = (step: object) => ({
     preStart: { steps: [...preStart.steps, { args: ['seed'], ...step }] },

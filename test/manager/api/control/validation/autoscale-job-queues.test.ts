@@ -15,7 +15,6 @@ import {
   namesOfFiles,
   withFileVersions,
 } from '../../../../../shared/project/resolve/desired-files.ts';
-import { usedFeatures } from '../../../../../shared/version-gates/usage.ts';
 import { ask } from '../../../autoscaler/support/decisions.ts';
 
 const COMMON = { address: 'redis:6379', 'per-replica': 1 };
@@ -38,10 +37,9 @@ const serviceOf = (sources: object) =>
   );
 
 for (const library of ['bullmq', 'celery', 'sidekiq']) {
-  test(`${library} is valid with queues, is gated, and has a JSON form and a flag`, (t) => {
+  test(`${library} is valid with queues, and has a JSON form and a flag`, (t) => {
     const service = serviceOf({ [library]: { ...COMMON, queues: ['mail', 'reports'] } });
     t.notThrows(() => checkServiceSpec(service));
-    t.true(usedFeatures('service', service).includes('job-queues'));
     const spec = specInLabels(service.labels);
     if (spec === undefined) return t.fail();
     t.regex(JSON.stringify(autoscaleSpec.encode(spec)), /"Queues":"mail,reports"/);
@@ -55,15 +53,6 @@ for (const library of ['bullmq', 'celery', 'sidekiq']) {
     t.throws(check([...Array(51).keys()]), { message: /more than 50 names/ });
   });
 }
-
-test('redis-list is gated only if it has several keys', (t) => {
-  const isGated = (keys: object) =>
-    usedFeatures('service', serviceOf({ 'redis-list': { ...COMMON, ...keys } })).includes(
-      'job-queues',
-    );
-  t.true(isGated({ keys: ['jobs', 'running'] }));
-  t.false(isGated({ key: 'jobs' }));
-});
 
 test("redis-list on a library's key gets a hint", (t) => {
   const hints = (key: string) =>

@@ -5,7 +5,7 @@ import {
   checkServiceSpec,
   completeServiceSpec,
 } from '../../../../../manager/api/control/validation/service-spec.ts';
-import { AutoscaleSpec } from '../../../../../shared/gen/shoal/v1/autoscale.ts';
+import type { AutoscaleSpec } from '../../../../../shared/gen/shoal/v1/autoscale.ts';
 import { ServiceSpec } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { withAutoscaleDefaults } from '../../../../../shared/model/autoscale/autoscale.ts';
 import { parseSettings, type Settings } from '../../../../../shared/model/autoscale/settings.ts';
@@ -14,7 +14,6 @@ import {
   labelsOfCompose,
   settingsOfTree,
 } from '../../../../../shared/project/compose/x-autoscale.ts';
-import { usedFeatures } from '../../../../../shared/version-gates/usage.ts';
 
 const ROUTE = { 'shoal.http.host': 'shop.example.com', 'shoal.http.port': '8080' };
 
@@ -97,10 +96,3 @@ for (const [tree, message, route = ROUTE] of REJECTED) {
     t.throws(() => checkServiceSpec(service), { message, code: 'invalid-argument' });
   });
 }
-
-test('both metrics are gated, in labels and in the field', (t) => {
-  const isGated = (spec: ServiceSpec) => usedFeatures('service', spec).includes('http-autoscaling');
-  t.true(isGated(serviceWith(labelsOf({ latency: '1s' }))));
-  t.true(isGated(serviceWith({}, specOf({ concurrency: '5', mode: 'off' }))));
-  t.false(isGated(serviceWith(labelsOf({ requests: '5/s' }), AutoscaleSpec.fromPartial({}))));
-});

@@ -17,7 +17,6 @@ import { createAction, removeAction, updateAction } from '../../../../../manager
 import {
   Node,
   NodeAvailability,
-  NodeRole,
   NodeState,
   Volume,
   VolumeClaim,
@@ -33,7 +32,6 @@ import { VOLUME_REPLICATE_LABEL } from '../../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 import { decide } from '../../../../../shared/replication/decide.ts';
 import { afterRollback } from '../../../../../shared/replication/transitions.ts';
-import { FEATURES } from '../../../../../shared/version-gates/table.ts';
 import { settle } from '../../../../support/manual-clock.ts';
 import { storeFixture } from '../../../../support/store.ts';
 
@@ -444,33 +442,21 @@ test('a volume of x-replicate grows with its use, up to its limit and the space 
   }
 });
 
-test('a volume grows without a lost copy, unless that node or a manager is older', async (t) => {
-  const withFeatures = (one: Node, features: readonly string[] = FEATURES) =>
-    Node.fromPartial({ ...one, description: { ...one.description, features: [...features] } });
-  const small = node('b', { freeBytes: GIB });
-  const manager = Node.fromPartial({ id: 'm', spec: { role: NodeRole.MANAGER } });
-  const cases = [
-    { others: [withFeatures(small)], sizeBytes: 3 * GIB, deviceBytes: 3 * GIB },
-    { others: [small], sizeBytes: 2 * GIB, deviceBytes: undefined },
-    { others: [withFeatures(small), manager], sizeBytes: 2 * GIB, deviceBytes: undefined },
-  ];
-  for (const { others, ...expected } of cases) {
-    const { store, write, volume, record, propose, claim, down } = await start(t, [
-      withFeatures(node('a')),
-      ...others,
-    ]);
-    await propose('b', 'extended');
-    await claim('a');
-    await down('b');
-    await propose('a', 'fence');
-    const spec = { ...SPEC, labels: { [VOLUME_REPLICATE_LABEL]: 'true' } };
-    const usage = { nodeId: 'a', usedBytes: 0, wantedBytes: 3 * GIB, isStalled: false };
-    await write(updateAction('volume', { ...volume(), spec, replication: { ...record(), usage } }));
-    await propose('a', 'extended');
-    t.like(record(), expected);
-    const remedy = expected.deviceBytes ? 'wait until the space has been added' : 'start b';
-    t.like(growthObstacle(store, volume()), { remedy });
-  }
+test('a volume grows without a lost copy', async (t) => {
+  const { store, write, volume, record, propose, claim, down } = await start(t, [
+    node('a'),
+    node('b', { freeBytes: GIB }),
+  ]);
+  await propose('b', 'extended');
+  await claim('a');
+  await down('b');
+  await propose('a', 'fence');
+  const spec = { ...SPEC, labels: { [VOLUME_REPLICATE_LABEL]: 'true' } };
+  const usage = { nodeId: 'a', usedBytes: 0, wantedBytes: 3 * GIB, isStalled: false };
+  await write(updateAction('volume', { ...volume(), spec, replication: { ...record(), usage } }));
+  await propose('a', 'extended');
+  t.like(record(), { sizeBytes: 3 * GIB, deviceBytes: 3 * GIB });
+  t.like(growthObstacle(store, volume()), { remedy: 'wait until the space has been added' });
 });
 
 test('a volume that does not grow names its limit, the node without space, or what the growth waits for', async (t) => {
