@@ -1,6 +1,8 @@
 // Confines the builds of operators who lack the hosts permission. Such a build has an owner (`agent/image/owner.ts`), and
 // can do no more than the containers of that operator's services.
+
 import { ShoalError } from '../../shared/errors.ts';
+import { decodeText } from '../../shared/text/decode.ts';
 import { BuildError } from './errors.ts';
 import type { Plan, Step } from './plan-types.ts';
 import type { BuildRequest } from './types.ts';
@@ -32,7 +34,7 @@ export function confinedPlan(plan: Plan, { owner, dockerfile }: BuildRequest): P
     const { work, firstLine, lastLine } = step;
     const feature = hostFeatureOf(work);
     if (feature !== undefined) {
-      const content = new TextDecoder().decode(dockerfile.content);
+      const content = decodeText(dockerfile.content);
       const source = { name: dockerfile.name, content, firstLine, lastLine };
       throw new BuildError('permission-denied', `${feature} ${REASON}`, { source });
     }

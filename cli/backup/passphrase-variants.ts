@@ -1,3 +1,6 @@
+import { guessedText } from '../../shared/migrations/format-2/guessed-text.ts';
+import { decodeText } from '../../shared/text/decode.ts';
+
 /**
  * A passphrase as this version reads it (`value`), and the variants with which an older version may have encrypted a
  * backup (`legacyVariants`). Older versions decoded the file as UTF-8 and split only on `\n`, so they kept carriage
@@ -24,6 +27,18 @@ export function passphraseOfFile(text: string, bytes: Uint8Array): Passphrase {
     value,
     legacyVariants: otherVariants(value, [legacyDecoding(bytes), ...legacyVariants]),
   };
+}
+
+/**
+ * Decodes the passphrase file of an existing backup or key. A file that is not UTF-8 is read as by the release that
+ * accepted it. A wrong guess only fails to decrypt.
+ */
+export function existingPassphraseText(bytes: Uint8Array): string {
+  try {
+    return decodeText(bytes);
+  } catch {
+    return guessedText(bytes) ?? legacyDecoding(bytes);
+  }
 }
 
 const firstLine = (text: string) => text.split(/\r?\n|\r/, 1)[0] ?? '';

@@ -13,9 +13,9 @@ import {
   isAlertSinkType,
 } from '../../shared/model/cluster/alert-sink.ts';
 import { SEVERITIES } from '../../shared/problems/kinds.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Values } from '../command-line/command.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { printLine, printList } from '../output/io/output.ts';
 import { readCredential } from '../terminal/io/prompt.ts';
 
@@ -169,6 +169,7 @@ async function readSecrets(type: AlertSinkType, flags: AddFlags): Promise<Map<st
   const secrets = new Map<string, string>();
   for (const { key, label, file } of wanted)
     secrets.set(key, await readCredential(label, file, `--${key}-file`));
-  if (flags['ca-root'] !== undefined) secrets.set('ca', (await inputFile(flags['ca-root'])).text);
+  if (flags['ca-root'] !== undefined)
+    secrets.set('ca', (await readTextFile(flags['ca-root'])).text);
   return secrets;
 }

@@ -1,8 +1,8 @@
 // The commands that write a single backup to a file on this machine, and restore such a file.
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
 import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { clearProgress, printLine, showBytes, showProgress } from '../output/io/output.ts';
 import { recordCopy } from '../volume/io/locations.ts';
 import { backupVolume, restoreVolume } from '../volume/io/volume-file.ts';
@@ -53,7 +53,7 @@ export const restoreClusterFile = command({
         {
           advertiseAddress: flags['advertise-addr'] ?? '',
           ...(flags.drill && { drill: true }),
-          ...(flags['ca-key'] && { caKeyPem: (await inputFile(flags['ca-key'])).text }),
+          ...(flags['ca-key'] && { caKeyPem: (await readTextFile(flags['ca-key'])).text }),
         },
         showProgress('read'),
       ),

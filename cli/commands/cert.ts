@@ -1,11 +1,11 @@
 import { ShoalError } from '../../shared/errors.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { directoryUrl, isLetsEncrypt } from '../../shared/model/http/acme.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { printable } from '../../shared/text/text.ts';
 import { oneArgument, switchOf, UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { bytesIn } from '../files/io/input-file.ts';
 import { follow } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, printList, printOutput } from '../output/io/output.ts';
@@ -106,7 +106,7 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
     Directory: directory,
     Email: email,
     AcceptTerms: true,
-    CARoot: rootPath ? new TextDecoder().decode(bytesIn(rootPath)) : (rootPath ?? before.CARoot),
+    CARoot: rootPath ? (await readTextFile(rootPath)).text : (rootPath ?? before.CARoot),
     EABKeyID: flags['eab-key-id'] ?? before.EABKeyID,
     EABSecret: flags['eab-secret'] ?? before.EABSecret,
     DNSForAll: switchOf(flags, 'dns-for-all') ?? before.DNSForAll,

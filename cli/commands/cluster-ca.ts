@@ -1,10 +1,10 @@
 import type { NodeJson, TlsInfoJson } from '../../shared/docker/api/swarm.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { pairsOf, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { parseTimeoutMs } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { followUntil } from '../follow/io/follow.ts';
 import { updateOnce } from '../follow/io/repeat.ts';
 import { hostnameOf } from '../output/hostname.ts';
@@ -47,8 +47,8 @@ export const clusterCa = command({
     if (keyFile !== undefined && certFile === undefined)
       throw new UsageError('--ca-key requires --ca-cert');
     const servers = flags['external-ca']?.map(parseServer);
-    const SigningCACert = certFile && (await inputFile(certFile)).text;
-    const SigningCAKey = keyFile && (await inputFile(keyFile)).text;
+    const SigningCACert = certFile && (await readTextFile(certFile)).text;
+    const SigningCAKey = keyFile && (await readTextFile(keyFile)).text;
     if (rotate || servers !== undefined) {
       const createsRoot = rotate === true && certFile === undefined;
       await updateOnce<Cluster>(engine, '/swarm', {

@@ -1,7 +1,11 @@
 import { loginKey } from '../../shared/docker/login.ts';
 import { fileVariables } from '../../shared/project/values/file-variables.ts';
 import { variableProblem } from '../../shared/project/values/names.ts';
-import { readValues, type StoredValues } from '../../shared/project/values/stored.ts';
+import {
+  readValues,
+  type StoredValues,
+  storedTextData,
+} from '../../shared/project/values/stored.ts';
 import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
@@ -51,8 +55,8 @@ export const setValues = command({
 
 /** A service gets the variables of its `env_file` from that file, so it would keep a password that the user wants to replace. */
 function warnOfStoredFiles(stored: StoredValues, changed: StoredValues['Variables']): void {
-  for (const [file, data] of Object.entries(stored.Files)) {
-    const own = fileVariables(Buffer.from(data, 'base64'), { ...stored.Variables, ...changed });
+  for (const file of Object.keys(stored.Files)) {
+    const own = fileVariables(storedTextData(stored, file), { ...stored.Variables, ...changed });
     const names = Object.keys(changed).filter(
       (name) => Object.hasOwn(own, name) && own[name] !== changed[name],
     );

@@ -1,6 +1,6 @@
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Values } from '../command-line/command.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { printOutput } from '../output/io/output.ts';
 
 type Policy = Readonly<{
@@ -72,7 +72,7 @@ async function changedPolicy(before: Policy, flags: Values<typeof POLICY_FLAGS>)
       '--signed-by and --vulnerability-db require a file: to turn a check off, use --no-signatures or --no-vulnerability-check',
     );
   const given =
-    files && (await Promise.all(files.map(async (file) => (await inputFile(file)).text.trim())));
+    files && (await Promise.all(files.map(async (file) => (await readTextFile(file)).text.trim())));
   const Keys = given ?? (flags['no-signatures'] ? [] : before.Keys);
   const VulnerabilityDb = db ?? (flags['no-vulnerability-check'] ? '' : before.VulnerabilityDb);
   const hasCheck = Keys.length > 0 || Boolean(VulnerabilityDb);

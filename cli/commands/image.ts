@@ -1,12 +1,13 @@
 import type { ImageJson } from '../../shared/docker/api/engine.ts';
 import type { SbomJson } from '../../shared/scan/scan.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { keyPassphrase } from '../backup/io/passphrase.ts';
 import { BUILD_FLAGS, buildOptions } from '../build/build-options.ts';
 import { buildImage } from '../build/io/build.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import { createFile } from '../files/io/create-file.ts';
-import { inputFile, inputStream } from '../files/io/input-file.ts';
+import { inputStream } from '../files/io/input-file.ts';
 import { printLine, printList, printText, warn } from '../output/io/output.ts';
 import { imageRows } from '../output/rows.ts';
 import { policy } from './image-policy.ts';
@@ -161,7 +162,7 @@ const sign = command({
     const name = oneArgument(rest, 'an image');
     if (flags.key === undefined)
       throw new UsageError('--key is required: specify the private key, for example cosign.key');
-    const { text } = await inputFile(flags.key);
+    const { text } = await readTextFile(flags.key);
     const passphrase = () => keyPassphrase(flags['passphrase-file'], false);
     printLine(await (await signatures()).signImage(engine, name, text, passphrase));
   },
@@ -177,7 +178,7 @@ const verify = command({
     const name = oneArgument(rest, 'an image');
     if (flags.key === undefined)
       throw new UsageError('--key is required: specify the public key, for example cosign.pub');
-    const { text } = await inputFile(flags.key);
+    const { text } = await readTextFile(flags.key);
     printLine(await (await signatures()).verifyImage(engine, name, text));
   },
 });

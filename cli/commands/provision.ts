@@ -2,11 +2,11 @@
 
 import { checkAcmeSettings, directoryUrl } from '../../shared/model/http/acme.ts';
 import { parseIp } from '../../shared/model/network/cidr.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Values } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
 import { parseSshTarget } from '../engine/io/ssh.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { SKIPPABLE } from '../provision/checks.ts';
 import type { AcmeRequest } from '../provision/io/init.ts';
 import type { SetupOptions } from '../provision/io/install.ts';
@@ -223,7 +223,7 @@ async function acmeRequest(flags: Values<typeof ACME_FLAGS>): Promise<AcmeReques
     );
   }
   const directory = directoryUrl(name ?? 'letsencrypt');
-  const caPem = rootPath === undefined ? '' : (await inputFile(rootPath)).text;
+  const caPem = rootPath === undefined ? '' : (await readTextFile(rootPath)).text;
   const unused = { eabKeyId: '', eabSecret: '', profile: '', dnsForAll: false };
   checkAcmeSettings({ directory, email, caPem, termsAccepted: true, ...unused });
   return { Directory: directory, Email: email, CARoot: caPem };

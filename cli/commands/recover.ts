@@ -1,6 +1,6 @@
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { positiveInteger, UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { printLine } from '../output/io/output.ts';
 import { confirm } from '../terminal/io/confirm.ts';
 import { DRILL, SOURCE, sourceOf } from './stored-backups.ts';
@@ -103,7 +103,7 @@ export const recover = command({
       restore: {
         advertiseAddress: flags['advertise-addr'] ?? '',
         drill: flags.drill === true,
-        ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
+        ...(caKey && { caKeyPem: (await readTextFile(caKey)).text }),
       },
       clusterId: flags['cluster-id'],
       choices: flags.node ?? [],

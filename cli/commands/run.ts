@@ -1,9 +1,9 @@
 import { parseDotenv } from '../../shared/project/compose/dotenv.ts';
 import { atFile } from '../../shared/project/compose/environment.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { parseTimeoutMs } from '../command-line/timeout-flag.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import { exitWith, printLine, warn } from '../output/io/output.ts';
 import { hasClearedEntrypoint } from '../project/io/cleared-entrypoint.ts';
 import { resolveService } from '../project/io/project.ts';
@@ -92,7 +92,7 @@ export const run = command({
 });
 
 async function variablesInFile(path: string): Promise<string[]> {
-  const { text } = await inputFile(path);
+  const { text } = await readTextFile(path);
   return Object.entries(atFile(path, () => parseDotenv(text, process.env))).flatMap(
     ([name, value]) => (value === undefined ? [] : `${name}=${value}`),
   );

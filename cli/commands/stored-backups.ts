@@ -9,6 +9,7 @@ import {
 import type { BackupJson } from '../../shared/docker/api/backup.ts';
 import { messageOf } from '../../shared/errors.ts';
 import { readLocations } from '../../shared/project/resolve/volume-locations.ts';
+import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { printable } from '../../shared/text/text.ts';
 import { readCoverage } from '../backup/io/coverage.ts';
 import { passphrase } from '../backup/io/passphrase.ts';
@@ -18,7 +19,6 @@ import type { Retention } from '../backup/retention-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags } from '../command-line/command.ts';
 import { type Engine, EngineError } from '../engine/io/engine.ts';
-import { inputFile } from '../files/io/input-file.ts';
 import {
   clearProgress,
   printLine,
@@ -317,7 +317,7 @@ export const restore = command({
       const options = {
         advertiseAddress: address ?? '',
         ...(drill && { drill }),
-        ...(caKey && { caKeyPem: (await inputFile(caKey)).text }),
+        ...(caKey && { caKeyPem: (await readTextFile(caKey)).text }),
       };
       if (!flags['images-only']) {
         printLine(

@@ -1,11 +1,13 @@
 // The summaries that the `inspect` commands print.
+
 import type { StringMap } from '../../shared/docker/api/common.ts';
 import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { MountJson, ResourcesJson } from '../../shared/docker/api/service-spec.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
-import { decodeText, printable } from '../../shared/text/text.ts';
+import { decodeText } from '../../shared/text/decode.ts';
+import { printable } from '../../shared/text/text.ts';
 import { modeText } from '../jobs/job-progress.ts';
 import { managerStatusText, nodeStatusText, portTexts } from './rows.ts';
 
@@ -101,8 +103,6 @@ export function networkDetails(network: NetworkJson): string {
 
 /** `users` are the names of the services that use the secret or config. */
 export function fileDetails({ ID, CreatedAt, Spec }: FileJson, users: readonly string[]): string {
-  const { text } = decodeText(Buffer.from(Spec.Data ?? '', 'base64'));
-  const lines = text === '' ? [] : text.trimEnd().split(/\r?\n/);
   return details({
     Name: Spec.Name,
     ID,
@@ -110,6 +110,15 @@ export function fileDetails({ ID, CreatedAt, Spec }: FileJson, users: readonly s
     Driver: Spec.Driver?.Name,
     'Used by': users.join(', ') || 'no service',
     Labels: pairs(Spec.Labels),
-    Content: text.includes('\0') ? '(binary)' : lines,
+    Content: contentLines(Buffer.from(Spec.Data ?? '', 'base64')),
   });
+}
+
+function contentLines(data: Uint8Array): string | string[] {
+  try {
+    const text = decodeText(data);
+    return text === '' ? [] : text.trimEnd().split('\n');
+  } catch {
+    return '(binary, or text that is not UTF-8)';
+  }
 }

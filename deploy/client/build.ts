@@ -11,6 +11,7 @@ import { writeOutput } from '../output.ts';
 
 /** The npm packages that the CLI and its dashboard load by path. The bundle contains all others. */
 const LIBRARIES = [
+  '@exodus/bytes',
   '@xterm/addon-fit',
   '@xterm/xterm',
   'diff',

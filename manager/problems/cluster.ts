@@ -4,7 +4,7 @@ import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
 import { CURRENT_FORMAT } from '../../shared/migrations/format.ts';
-import { isAlertSink, isHeartbeat } from '../../shared/model/cluster/alert-sink.ts';
+import { isAlertSink } from '../../shared/model/cluster/alert-sink.ts';
 import { problemOf } from '../../shared/model/http/dns-settings.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
 import { blockingNode } from '../../shared/version-gates/support.ts';
@@ -94,12 +94,12 @@ function dnsFailing(view: ReadView, { spec, dns }: Cluster): Finding {
 }
 
 export function evaluateSink({ view }: Facts, id: string): Evaluation | undefined {
-  const spec = view.get('config', id)?.spec;
-  if (spec === undefined) return undefined;
-  const remedy =
-    isAlertSink(spec) || isHeartbeat(spec)
-      ? {}
-      : { remedy: 'check the receiver, its address and its credentials' };
+  const config = view.get('config', id);
+  if (config?.spec === undefined) return undefined;
+  const { spec } = config;
+  const remedy = isAlertSink(config)
+    ? {}
+    : { remedy: 'check the receiver, its address and its credentials' };
   const failure = view.get('sink', id)?.failure;
   // A leader before version 0.4.0 drops the field, which does not mean that the sink works.
   const finding = failure === undefined ? UNCHANGED : causeIf(failure);

@@ -284,7 +284,7 @@ class ProblemTracker implements LoopBody {
 
   #readSinks(): void {
     const seconds = [...this.#deps.store.all('config')]
-      .filter((config) => isSink(config) && !isHeartbeat(config.spec))
+      .filter((config) => isSink(config) && !isHeartbeat(config))
       .map(pendingSecondsOf);
     this.#pendingMs =
       1000 * (seconds.length === 0 ? DEFAULT_PENDING_SECONDS : Math.min(...seconds));

@@ -1,7 +1,7 @@
 import { ShoalError } from '../errors.ts';
 import type { BackupSchedule } from '../gen/shoal/v1/objects.ts';
 import { type Address, addressOf, parseHttpUrl } from '../net/address.ts';
-import { decodeText } from '../text/text.ts';
+import { decodeText } from '../text/decode.ts';
 import { RESTIC_PREFIX, type ResticLocation, resticLocation } from './restic-location.ts';
 
 /** `region` and `virtualHosted` apply only to a repository on S3. */
@@ -103,9 +103,16 @@ function resticTarget(schedule: BackupSchedule): ResticTarget {
  * ShoalError `invalid-argument`.
  */
 export function backupPassphrase(data: Uint8Array): string {
-  const passphrase = decodeText(data).text.split('\n', 1)[0] ?? '';
+  const passphrase = decodeText(data, 'backups: the passphrase secret').split('\n', 1)[0] ?? '';
   if (passphrase === '') throw invalidTarget('the first line of the passphrase secret is empty');
+  rejectRichText(passphrase, 'backups: the passphrase secret');
   return passphrase;
+}
+
+/** Throws if a passphrase is the first line of an RTF document, which is a header that anyone can guess. */
+export function rejectRichText(passphrase: string, subject: string): void {
+  if (!passphrase.startsWith('{\\rtf')) return;
+  throw new ShoalError('invalid-argument', `${subject} is rich text (RTF): save it as plain text`);
 }
 
 function invalidTarget(why: string): ShoalError {

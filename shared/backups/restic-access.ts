@@ -1,6 +1,6 @@
 import { ShoalError } from '../errors.ts';
 import type { BackupSchedule } from '../gen/shoal/v1/objects.ts';
-import { decodeText } from '../text/text.ts';
+import { decodeText } from '../text/decode.ts';
 import { backupPassphrase, type ResticTarget } from './backup-target.ts';
 import { s3Keys } from './s3-keys.ts';
 
@@ -30,6 +30,7 @@ export type ResticAccess = Readonly<{
 
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]+-----END [A-Z ]*PRIVATE KEY-----/;
 const KNOWN_HOST = /^(@cert-authority )?[^#\s]\S* (ssh|ecdsa|sk)-\S+ AAAA\S+/gm;
+const CREDENTIALS = 'backups: the credentials secret';
 const SSH_OPTIONS = ['BatchMode=yes', 'ServerAliveInterval=30', 'LogLevel=ERROR'];
 
 /** Looks up the cluster secrets that a schedule names. Throws ShoalError `not-found`. */
@@ -70,7 +71,7 @@ export function resticAccess(target: ResticTarget, secrets: ResticSecrets): Rest
     env,
     options: (files) => [
       ...backend.options(files),
-      ...(ca ? ['--cacert', files.fileWith(decodeText(ca).text)] : []),
+      ...(ca ? ['--cacert', files.fileWith(decodeText(ca, 'backups: the CA secret'))] : []),
     ],
     secrets: [password, ...backend.secrets],
   };
@@ -138,14 +139,14 @@ function backendAccess(
 }
 
 function pairOf(credentials: Uint8Array | undefined, form: string): [string, string] {
-  const text = credentials ? decodeText(credentials).text.trim() : '';
+  const text = credentials ? decodeText(credentials, CREDENTIALS).trim() : '';
   const [, name, secret] = /^([^\s:]+):(.+)$/.exec(text) ?? [];
   if (name !== undefined && secret !== undefined) return [name, secret];
   throw invalid(`this restic repository requires credentials of the form ${form}`);
 }
 
 function sshIdentity(credentials: Uint8Array): Readonly<{ key: string; knownHosts: string }> {
-  const text = decodeText(credentials).text;
+  const text = decodeText(credentials, CREDENTIALS);
   const key = PRIVATE_KEY.exec(text)?.[0];
   if (key === undefined)
     throw invalid('the SFTP credentials must contain a private SSH key without a passphrase');

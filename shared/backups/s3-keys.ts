@@ -1,7 +1,7 @@
 import type { AwsKeys } from '../aws/io/signature.ts';
 import { type AwsProfile, awsProfiles } from '../aws/profiles.ts';
 import { ShoalError } from '../errors.ts';
-import { decodeText } from '../text/text.ts';
+import { decodeText } from '../text/decode.ts';
 
 const invalid = (message: string) => new ShoalError('invalid-argument', message);
 
@@ -12,7 +12,7 @@ const invalid = (message: string) => new ShoalError('invalid-argument', message)
  * the secret.
  */
 export function s3Keys(data: Uint8Array, profile = ''): AwsKeys {
-  const { text } = decodeText(data);
+  const text = decodeText(data, 'backups: the credentials secret');
   const profiles = awsProfiles(text);
   if (profile !== '') {
     const keys = keysOf(profiles.get(profile));
@@ -36,7 +36,7 @@ export function s3Keys(data: Uint8Array, profile = ''): AwsKeys {
  */
 export function checkS3Keys(data: Uint8Array, profile: string): void {
   s3Keys(data, profile);
-  const profiles = awsProfiles(decodeText(data).text);
+  const profiles = awsProfiles(decodeText(data));
   if (profile !== '' || profiles.size <= 1 || keysOf(profiles.get('default'))) return;
   throw invalid(
     'backups: the credentials secret has several profiles and no keys in [default]: choose a profile with --profile',

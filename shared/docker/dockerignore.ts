@@ -1,4 +1,5 @@
 import { messageOf, ShoalError } from '../errors.ts';
+import { decodeText } from '../text/decode.ts';
 import { type Dialect, PathPattern } from './path-pattern.ts';
 
 type Rule = Readonly<{ text: string; pattern: PathPattern; isException: boolean }>;
@@ -83,13 +84,17 @@ export class IgnoreRules {
   }
 }
 
+/** Decodes a .dockerignore file. A missing file is empty. Throws `invalid-argument`. */
+export function decodeIgnoreFile(bytes: Uint8Array | undefined, name = '.dockerignore'): string {
+  return bytes ? decodeText(bytes, name) : '';
+}
+
 /**
  * Returns the normalized patterns of a .dockerignore file. Throws `invalid-argument` with the line number of a
  * malformed pattern.
  */
 export function ignorePatterns(text: string, dialect: Dialect = 'docker'): readonly string[] {
-  const lines = text.replace(/^\uFEFF/, '').split('\n');
-  return lines.flatMap((line, at) => {
+  return text.split('\n').flatMap((line, at) => {
     if (line.startsWith('#')) return [];
     try {
       const rule = parseRule(line, dialect);

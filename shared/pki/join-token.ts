@@ -1,6 +1,5 @@
 import { ShoalError } from '../errors.ts';
 import type { Random } from '../random.ts';
-import { asciiText } from '../text/text.ts';
 
 /**
  * A join token in Swarm's format, `SWMTKN-1-<digest>-<secret>`. The digest is the SHA-256 of the root certificate's DER
@@ -28,7 +27,7 @@ const PATTERN = new RegExp(
 
 /** Parses a join token. Throws ShoalError `invalid-argument` with a message that never contains the token. */
 export function parseJoinToken(text: string): JoinToken {
-  const [, rootDigest, secret, grant] = PATTERN.exec(asciiText(text).trim()) ?? [];
+  const [, rootDigest, secret, grant] = PATTERN.exec(text.trim()) ?? [];
   if (rootDigest === undefined || secret === undefined) {
     throw new ShoalError(
       'invalid-argument',

@@ -10,7 +10,7 @@ import test from 'ava';
 import { CLI } from '../support/cli.ts';
 import { EngineHost } from '../support/engine-host.ts';
 
-test('env files, Compose files and JSON bodies are read regardless of how an editor encoded them', async (t) => {
+test('env files, Compose files and JSON bodies are read with a byte order mark and CRLF', async (t) => {
   const host = await EngineHost.start();
   const folder = await mkdtemp(join(tmpdir(), 'shoal-saved-'));
   t.teardown(async () => {
@@ -36,12 +36,6 @@ test('env files, Compose files and JSON bodies are read regardless of how an edi
   await shoal('stack', 'deploy', '-d', '--resolve-image', 'never', '-c', file, 'shop');
   t.regex((await shoal('stack', 'services', 'shop')).stdout, /shop_api +replicated +\S+ +api:1/);
 
-  await writeFile(join(folder, 'rich.env'), '{\\rtf1 A=1}');
-  await writeFile(file, 'services: {api: {image: "api:1", env_file: rich.env}}');
-  await t.throwsAsync(shoal('stack', 'diff', '-c', file, 'shop'), {
-    message: /cannot read \S*rich\.env: the file is rich text/,
-  });
-
   const answer = await fetchOn(host, Buffer.from('\uFEFF{"Name":"net","Driver":"overlay"}\r\n'));
   t.is(answer, 201);
   t.is(
@@ -49,9 +43,9 @@ test('env files, Compose files and JSON bodies are read regardless of how an edi
     400,
   );
 
-  await writeFile(file, Buffer.from('{\\rtf1 SWMTKN}'));
+  await writeFile(file, 'SWMTKN', 'utf16le');
   await t.throwsAsync(shoal('node', 'join', '--token-file', file, 'h1:2377'), {
-    message: /file cannot be read: the file is rich text \(RTF\), not plain text\. Save it/,
+    message: /file cannot be read: the file is not UTF-8 text: save it as UTF-8/,
   });
 });
 

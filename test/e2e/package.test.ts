@@ -188,11 +188,11 @@ test.serial(
 
 test.serial('every dependency loads from the Debian package', async (t) => {
   const lib = join(unpacked, 'usr/lib/shoal');
-  // The dashboard's packages need a browser, and @noble has no root module. They are only resolved.
+  // The dashboard's packages need a browser, and @noble and @exodus have no root module. They are only resolved.
   const script = `
     import manifest from './package.json' with { type: 'json' };
     for (const name of Object.keys(manifest.dependencies).filter((each) => each !== 'node').sort()) {
-      if (!/^(@xterm|uplot|@noble)/.test(name)) await import(name);
+      if (!/^(@xterm|uplot|@noble|@exodus)/.test(name)) await import(name);
       console.log(import.meta.resolve(name));
     }`;
   const node = join(lib, 'node_modules/node/bin/node');

@@ -2,7 +2,7 @@ import { h } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { type Source, textOf } from '../../shared/project/edit/source.ts';
 import { withoutOverrides } from '../../shared/project/edit/variables.ts';
-import { decodeText } from '../../shared/text/text.ts';
+import { decodeText } from '../../shared/text/decode.ts';
 import { messageOf } from '../io/feeds.ts';
 
 type Props = Readonly<{
@@ -121,7 +121,7 @@ function NumberedText({ label, placeholder, text, isReadOnly, change }: TextProp
   );
 }
 
-/** A button that loads a local file. It accepts any line endings, byte order mark and code page. */
+/** A button that loads a local file. */
 export function FileButton({
   take,
   fail,
@@ -131,7 +131,7 @@ export function FileButton({
     const file = input.current?.files?.[0];
     if (file === undefined) return;
     try {
-      take(decodeText(new Uint8Array(await file.arrayBuffer())).text);
+      take(decodeText(new Uint8Array(await file.arrayBuffer())));
       fail('');
     } catch (error) {
       fail(`${file.name}: ${messageOf(error)}`);

@@ -4,7 +4,7 @@ import { parseExactJson } from '../../../shared/json/integers.ts';
 import { reasonField } from '../../../shared/reasons/encoding.ts';
 import { carriedRefusal } from '../../../shared/reasons/error.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
-import { decodeJsonText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { type Call, errorResponse, HttpError, isTrue, json, type Reply } from '../http/http.ts';
 import { type Route, Router } from '../http/router.ts';
 import { checkRoute } from './permissions.ts';
@@ -115,9 +115,9 @@ async function collectBody(request: RawRequest): Promise<Uint8Array> {
 
 function decodeBody(body: Uint8Array): string {
   try {
-    return decodeJsonText(body);
+    return decodeText(body, 'the body');
   } catch (cause) {
-    throw new HttpError(400, `invalid JSON: the body cannot be read: ${messageOf(cause)}`, {
+    throw new HttpError(400, `invalid JSON: ${messageOf(cause)}`, {
       cause,
     });
   }

@@ -1,4 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { orMissing } from '../errors.ts';
 import type { ClientSecrets } from '../types.ts';
 
@@ -24,12 +25,13 @@ export async function gitAccess(
   const { host, origin } = new URL(url);
   const ids = [`.${host}`, ''].flatMap((end) => [`GIT_AUTH_HEADER${end}`, `GIT_AUTH_TOKEN${end}`]);
   for (const id of ids) {
-    const text = new TextDecoder().decode(await orMissing(client.secret(id, signal))).trim();
+    const data = await orMissing(client.secret(id, signal));
+    const text = data ? decodeText(data, `secret ${id}`).trim() : '';
     if (text === '') continue;
     if (!/^[ -~]+$/.test(text)) {
       throw new ShoalError(
         'invalid-argument',
-        `invalid secret ${id}: the value must be a single line of ASCII text (check that the file is not UTF-16)`,
+        `invalid secret ${id}: the value must be a single line of ASCII text`,
       );
     }
     const isToken = id.startsWith('GIT_AUTH_TOKEN');

@@ -1,4 +1,4 @@
-import { decodeText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { type Directives, readDirectives } from './directives.ts';
 import { type Heredoc, type HeredocMark, heredocsOf } from './heredocs.ts';
 import {
@@ -70,37 +70,15 @@ export function readLines(source: SourceText): FileText {
   return { source, directives, instructions };
 }
 
-/** Decodes a Dockerfile from any common text encoding. Throws BuildError if it is not text. */
+/** Decodes a Dockerfile. Throws BuildError if that fails. */
 export function readSource(file: Readonly<{ name: string; content: Uint8Array }>): SourceText {
   const source = { name: file.name, content: '' };
   return atLines(
     source,
     TOP,
-    () => {
-      try {
-        return { name: file.name, content: decodeText(file.content).text };
-      } catch (error) {
-        const plain = decodeLeniently(file.content);
-        if (plain === undefined) throw error;
-        return { name: file.name, content: plain };
-      }
-    },
+    () => ({ name: file.name, content: decodeText(file.content) }),
     `cannot read ${file.name}: `,
   );
-}
-
-/**
- * Decodes a Dockerfile leniently, because other builders do not validate the encoding. It tolerates comments in a
- * legacy code page, and control characters such as ANSI color codes in an `echo` command. Returns undefined if an
- * instruction contains invalid UTF-8.
- */
-function decodeLeniently(bytes: Uint8Array): string | undefined {
-  if (bytes.includes(0)) return undefined;
-  const text = new TextDecoder().decode(bytes).replace(/\r\n?/g, '\n');
-  const isHarmless = text
-    .split('\n')
-    .every((line) => !line.includes('\uFFFD') || commentOf(line) !== undefined);
-  return isHarmless ? text : undefined;
 }
 
 function commentOf(line: string): string | undefined {

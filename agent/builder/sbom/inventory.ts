@@ -1,4 +1,5 @@
 import { messageOf } from '../../../shared/errors.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { goBuildInfo } from './go.ts';
 import { OS_RELEASE, readerOf } from './readers.ts';
 import { distributionOf } from './system-packages.ts';
@@ -66,8 +67,7 @@ function contentOf({ content, sizeBytes }: FoundFile): Uint8Array {
 
 function decodeTextFile(bytes: Uint8Array): string {
   if (bytes.length > MAX_TEXT_BYTES) throw new Error(`file is too large (${bytes.length} bytes)`);
-  if (bytes.includes(0)) throw new Error('not a text file');
-  return new TextDecoder().decode(bytes).replaceAll('\r\n', '\n');
+  return decodeText(bytes);
 }
 
 /** Adds a package. A package found in several files is listed once. */

@@ -7,6 +7,7 @@ import {
   withoutDigest,
 } from '../../../shared/docker/reference.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import type { ContainerdImages } from '../../image/images.ts';
 import type { ContentStore } from '../../image/io/content.ts';
 import { sha256 } from '../../image/io/digest.ts';
@@ -79,7 +80,7 @@ export class BuildImages {
       if (!isShoalError(error)) throw error;
       const { name, content } = this.#request.dockerfile;
       const { firstLine, lastLine } = needed;
-      const source = { name, content: new TextDecoder().decode(content), firstLine, lastLine };
+      const source = { name, content: decodeText(content), firstLine, lastLine };
       throw new BuildError(error.code, `${needed.reference}: ${error.message}`, {
         cause: error,
         source,

@@ -1,6 +1,7 @@
 import type { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { sha256 } from '../../image/io/digest.ts';
 import { SingleFlight } from '../../image/single-flight.ts';
@@ -281,7 +282,7 @@ function atStep(error: unknown, { firstLine, lastLine }: Step, request: BuildReq
       exitCode: error.exitCode,
       command: error.command,
     }),
-    source: { name, content: new TextDecoder().decode(content), firstLine, lastLine },
+    source: { name, content: decodeText(content), firstLine, lastLine },
   });
 }
 

@@ -18,9 +18,9 @@ import { BackupSchedule } from '../../../shared/gen/shoal/v1/objects.ts';
 import { readLimited, sendRequest } from '../../../shared/io/http-request.ts';
 import { systemClock } from '../../../shared/io/system.ts';
 import { isWindowsPath } from '../../../shared/project/compose/paths.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
 import { redact } from '../../../shared/text/redact.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { inputFile } from '../../files/io/input-file.ts';
 import { resticSource } from './restic-source.ts';
 
 /** Read access to a backup store. It needs neither a daemon nor a cluster. */
@@ -73,7 +73,7 @@ export async function openSource(
       );
     const { credentialsProfile } = settings;
     const bytesOf = async (file: string | undefined) =>
-      file === undefined ? undefined : (await inputFile(file)).bytes;
+      file === undefined ? undefined : (await readTextFile(file)).bytes;
     const credentials =
       backend === 's3'
         ? awsCredentials(await keysOf(credentialsFile, credentialsProfile))
@@ -81,7 +81,7 @@ export async function openSource(
     const secrets = { credentials, credentialsProfile: '', ca: await bytesOf(caFile) };
     return await resticSource(target, { ...secrets, passphrase: await passphrase() });
   }
-  const ca = caFile === undefined ? undefined : (await inputFile(caFile)).text;
+  const ca = caFile === undefined ? undefined : (await readTextFile(caFile)).text;
   return s3Source(target, await keysOf(credentialsFile, settings.credentialsProfile), ca);
 }
 
@@ -105,7 +105,7 @@ function serverSource(engine: Engine, directory: string): SizedBackupSource {
 
 async function keysOf(file: string | undefined, profile: string): Promise<AwsKeys> {
   if (file !== undefined) {
-    const { bytes } = await inputFile(file);
+    const { bytes } = await readTextFile(file);
     checkS3Keys(bytes, profile);
     return s3Keys(bytes, profile);
   }

@@ -1,4 +1,5 @@
 // Lists and reads a build context. It uses synchronous calls, because the thread pool makes small files ten times slower.
+
 import { closeSync, lstatSync, openSync, readdirSync, readSync, type Stats } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join, sep } from 'node:path';
@@ -6,7 +7,7 @@ import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import type { ContextEntry } from '../../../shared/docker/api/service-images.ts';
-import { parseIgnore } from '../../../shared/docker/dockerignore.ts';
+import { decodeIgnoreFile, parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { linkTargetOf, modeOf, slashed } from '../../files/io/local-system.ts';
 import { tarOf } from '../../files/io/tar-entry.ts';
 import { checkContext, type Dockerfile } from './build-files.ts';
@@ -85,7 +86,7 @@ export async function contextFiles(
 
 async function optionalText(path: string): Promise<string | undefined> {
   try {
-    return await readFile(path, 'utf8');
+    return decodeIgnoreFile(await readFile(path), path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     return undefined;

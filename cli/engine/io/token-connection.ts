@@ -11,12 +11,12 @@ import {
   pinnedRoot,
   ROOTS_PATH,
 } from '../../../shared/access/api-token.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import { createAgent, fetchText, type HttpRoute } from '../../../shared/io/http-request.ts';
 import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import { fromPem, toPem } from '../../../shared/pki/pem.ts';
 import { holderOf } from '../../../shared/pki/roles.ts';
-import { decodeText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import type { Greeting } from '../relay-protocol.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
 import { pingDaemon } from './ping.ts';
@@ -45,11 +45,11 @@ export function tokenOf(env: Readonly<Record<string, string | undefined>>): stri
 
 function readTokenFile(path: string): string {
   try {
-    return decodeText(readFileSync(path)).text;
+    return decodeText(readFileSync(path));
   } catch (error) {
     // Omit the path, which is the token itself if the user confused the two variables.
     throw new Error(
-      `cannot read the file in SHOAL_TOKEN_FILE: ${(error as NodeJS.ErrnoException).code}`,
+      `cannot read the file in SHOAL_TOKEN_FILE: ${isShoalError(error) ? error.message : (error as NodeJS.ErrnoException).code}`,
     );
   }
 }

@@ -4,28 +4,17 @@ import type { Readable } from 'node:stream';
 import { MIB } from '../../../shared/docker/units.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { envOfFile } from '../../../shared/project/compose/env-file.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { fileReason, readTextFile } from '../../../shared/text/io/text-file.ts';
-import { decodeText } from '../../../shared/text/text.ts';
-
-/** Reads a user-supplied text file, or standard input for `-`. Prints a warning if it had to guess the encoding. */
-export async function inputFile(path: string): Promise<{ text: string; bytes: Uint8Array }> {
-  const { text, bytes, encoding } = await readTextFile(path);
-  if (encoding === 'windows-1252') {
-    // `warn` is unavailable, because its module imports this one.
-    const prefix = process.stderr.isTTY ? 'Warning:' : 'shoal:';
-    process.stderr.write(`${prefix} ${path} is not UTF-8: reading it as windows-1252\n`);
-  }
-  return { text, bytes };
-}
 
 /** Reads a token or key from a file. As a command-line argument, it would be visible to every user of the host. */
 export async function readToken(file: string): Promise<string> {
-  return (await inputFile(file)).text.trim();
+  return (await readTextFile(file)).text.trim();
 }
 
 /** Reads the variables of an `--env-file`. */
 export async function envFile(file: string): Promise<string[]> {
-  const { text } = await inputFile(file);
+  const { text } = await readTextFile(file);
   try {
     return envOfFile(text, process.env);
   } catch (error) {
@@ -64,7 +53,7 @@ export async function readPayload(path: string): Promise<Uint8Array> {
 
 /** Reads a text file that a Compose file refers to. */
 export function readComposeText(path: string): string {
-  return withPathInError(path, () => decodeText(readFileSync(path)).text);
+  return withPathInError(path, () => decodeText(readFileSync(path)));
 }
 
 /** Reads a file that a Compose file refers to. */

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { StringMap } from '../../../shared/docker/api/common.ts';
 import { registryOf } from '../../../shared/docker/login.ts';
 import { isTree, type Tree } from '../../../shared/project/compose/reader.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
 import { dockerDirectory, writeSettings } from '../../engine/io/contexts.ts';
-import { inputFile } from '../../files/io/input-file.ts';
 import { IS_WINDOWS } from '../../files/io/local-system.ts';
 
 type Config = Readonly<{
@@ -99,7 +99,7 @@ const writeConfig = (config: Config): Promise<void> =>
 
 async function dockerConfig(): Promise<Config> {
   const path = configPath();
-  const text = existsSync(path) ? (await inputFile(path)).text : '{}';
+  const text = existsSync(path) ? (await readTextFile(path)).text : '{}';
   return objectIn(text, `${path} is not valid JSON`);
 }
 

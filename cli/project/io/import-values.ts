@@ -15,9 +15,10 @@ import {
   readValues,
   type StoredValues,
 } from '../../../shared/project/values/stored.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { bytesIn, inputFile } from '../../files/io/input-file.ts';
+import { bytesIn } from '../../files/io/input-file.ts';
 import { localLogin } from '../../image/io/registry-logins.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
@@ -92,7 +93,7 @@ async function variablesToImport(
   path: string,
   earlier: Readonly<Record<string, string>>,
 ): Promise<Record<string, string>> {
-  const { text } = await inputFile(path);
+  const { text } = await readTextFile(path);
   const unsetLines: number[] = [];
   const onUnset = (_: string, line: number) => unsetLines.push(line);
   const found = atFile(path, () => parseDotenv(text, process.env, { earlier, onUnset }));

@@ -4,7 +4,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path';
 import { interpolated, type Variables } from '../../../shared/project/compose/interpolate.ts';
 import { childOf, type Node } from '../../../shared/project/compose/node.ts';
-import { inputFile } from '../../files/io/input-file.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
 import {
   declaredEnvironments,
   declaredNames,
@@ -129,7 +129,7 @@ export async function parsed(paths: readonly string[], given: string | undefined
   const texts: [string, string][] = [];
   for (const path of paths) {
     const name = path === '-' ? STANDARD_INPUT : path;
-    const text = path === '-' ? await standardInput() : (await inputFile(path)).text;
+    const text = path === '-' ? await standardInput() : (await readTextFile(path)).text;
     texts.push([resolve(name), text]);
     // As in Compose, each document of a file overrides the previous one.
     roots.push(...parseYamlDocuments(text, name, directory));
@@ -141,7 +141,7 @@ let input: Promise<string> | undefined;
 
 /** Returns the text of standard input. A command can read its project twice, first for the context of its environment. */
 function standardInput(): Promise<string> {
-  input ??= inputFile('-').then(({ text }) => text);
+  input ??= readTextFile('-').then(({ text }) => text);
   return input;
 }
 

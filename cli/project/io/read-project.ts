@@ -2,7 +2,6 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Note } from '../../../shared/project/compose/check.ts';
-import { atFile } from '../../../shared/project/compose/environment.ts';
 import type { Variables } from '../../../shared/project/compose/interpolate.ts';
 import { loadCompose } from '../../../shared/project/compose/load.ts';
 import { ALL_COMPOSE, type MeaningOf } from '../../../shared/project/compose/meaning.ts';
@@ -12,9 +11,13 @@ import { unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
 import type { Project } from '../../../shared/project/resolve/client.ts';
 import type { Generation } from '../../../shared/project/values/generation.ts';
-import { NO_VALUES, type StoredValues, storedFile } from '../../../shared/project/values/stored.ts';
+import {
+  NO_VALUES,
+  type StoredValues,
+  storedFile,
+  storedText,
+} from '../../../shared/project/values/stored.ts';
 import { checkedInnerFile } from '../../../shared/project/values/x-generate.ts';
-import { decodeText } from '../../../shared/text/text.ts';
 import { readComposeText } from '../../files/io/input-file.ts';
 import { environmentOfStack, rejectDefaultVariables, variablesFileOf } from '../environment.ts';
 import {
@@ -121,8 +124,9 @@ export async function readProject(
   };
   const referenced = new Set<string>();
   const recorded = (files: Map<string, string>, path: string, actual = path) => {
-    const data = files === otherFiles ? storedAt(actual) : undefined;
-    const text = data ? atFile(actual, () => decodeText(data).text) : readComposeText(actual);
+    const isStored = files === otherFiles && storedAt(actual) !== undefined;
+    const text =
+      (isStored ? storedText(stored, own.directory, actual) : undefined) ?? readComposeText(actual);
     files.set(path, text);
     referenced.add(actual);
     if (actual !== path) substitutes.set(actual, path);

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { inputFile } from '../../files/io/input-file.ts';
+import { readTextFile } from '../../../shared/text/io/text-file.ts';
 
 /** Prompts on the terminal without echoing the input. */
 export async function promptHidden(question: string): Promise<string> {
@@ -24,7 +24,7 @@ export async function readCredential(
   const text =
     file === undefined && process.stdin.isTTY
       ? await promptHidden(`Enter the ${label} (not shown): `)
-      : (await inputFile(file ?? '-')).text;
+      : (await readTextFile(file ?? '-')).text;
   // Only the line ending is removed, because a password can end with a space.
   const value = text.replace(/\n+$/, '');
   if (value.trim() === '') throw new Error(`the ${label} is empty: enter it, or use ${flag} FILE`);

@@ -4,9 +4,9 @@ import type { Config, ProviderAccount, UserSpec } from '../../../shared/gen/shoa
 import { exact, flag, list, text, texts } from '../../../shared/json/codec.ts';
 import { isObject } from '../../../shared/json/fields.ts';
 import { SIGN_IN_LABEL } from '../../../shared/labels/names.ts';
-import { decodeJsonText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import { precondition } from '../../model/errors.ts';
-import { secretData } from '../../model/secret-data.ts';
+import { secretData, textData } from '../../model/secret-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { CLIENT_AUTH_METHODS, type ClientAuthMethod } from './client-auth.ts';
 import { userBoundTo } from './provider-account.ts';
@@ -129,8 +129,8 @@ export class ProviderSignIn {
   }
 
   #settings(): ProviderSettings | undefined {
-    const spec = this.#config()?.spec;
-    return spec && parseProvider(spec.data);
+    const config = this.#config();
+    return config && parseProvider(textData(config));
   }
 
   #config(): Config | undefined {
@@ -143,7 +143,7 @@ export class ProviderSignIn {
   #secretOf({ clientSecret }: ProviderSettings): string {
     if (clientSecret === '') return '';
     const data = secretData(this.#view, clientSecret);
-    if (data !== undefined) return Buffer.from(data).toString().trim();
+    if (data !== undefined) return decodeText(data, `sign-in: secret ${clientSecret}`).trim();
     throw precondition(
       `sign-in: secret ${clientSecret}, specified in client-secret, was not found`,
     );
@@ -245,7 +245,7 @@ export function isLoopback({ protocol, hostname }: URL): boolean {
 
 function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
   try {
-    const value: unknown = JSON.parse(decodeJsonText(data));
+    const value: unknown = JSON.parse(decodeText(data, 'sign-in: the config'));
     if (isObject(value)) return value;
   } catch (cause) {
     if (isShoalError(cause)) throw cause;

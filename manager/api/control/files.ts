@@ -23,6 +23,7 @@ import { parseSink } from '../../integrations/events/settings.ts';
 import { invalid, outOfSequence } from '../../model/errors.ts';
 import { MAX_DATA_BYTES } from '../../model/file-size-limits.ts';
 import { find } from '../../model/find.ts';
+import { textData } from '../../model/secret-data.ts';
 import { checkVersionGates } from '../../model/version-gates.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
@@ -47,7 +48,7 @@ export async function createFile(
 ): Promise<string> {
   checkFileSpec(kind, spec);
   rejectStackValues(spec);
-  checkSettings(kind, spec);
+  checkSettings(kind, spec.labels, spec.data);
   if (store.byName(kind, spec.name) !== undefined) {
     throw new ShoalError('already-exists', nameConflict(kind, spec.name));
   }
@@ -81,7 +82,7 @@ export async function updateFile(
     throw invalid('only updates to Labels are allowed');
   }
   checkLabels('labels', given.labels);
-  checkSettings(kind, { ...given, data: spec.data });
+  checkSettings(kind, given.labels, textData(stored));
   const updated = { ...stored, spec: { ...spec, labels: given.labels } };
   const required = checkVersionGates(store, kind, updated.spec, spec);
   await writer.write([...required, updateAction(kind, updated)], signal);
@@ -206,7 +207,7 @@ function checkFileSpec(kind: FileKind, spec: FileSpec): void {
  * Validates configs that define an event sink or an identity provider. Otherwise a mistake would only appear in the
  * leader's log or when a user signs in.
  */
-function checkSettings(kind: FileKind, { labels, data }: Pick<FileSpec, 'labels' | 'data'>): void {
+function checkSettings(kind: FileKind, labels: FileSpec['labels'], data: Uint8Array): void {
   if (kind !== 'config') return;
   if (labels[EVENT_SINK_LABEL] !== undefined) parseSink(data);
   if (labels[SIGN_IN_LABEL] !== undefined) parseProvider(data);

@@ -5,6 +5,7 @@ import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
 import { SIGN_IN_LABEL } from '../../../shared/labels/names.ts';
 import { isAlertSink } from '../../../shared/model/cluster/alert-sink.ts';
 import { isSink, parseSink, secretsOf } from '../../integrations/events/settings.ts';
+import { textData } from '../../model/secret-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { parseProvider } from '../access/provider.ts';
 
@@ -34,15 +35,15 @@ export function secretUses(view: ReadView, name: string): SecretUse[] {
     const { spec } = config;
     if (spec === undefined) continue;
     const remedy = `run "shoal config rm ${spec.name}" first`;
-    if (isSink(config) && ifValid(() => secretsOf(parseSink(spec.data))).includes(name)) {
+    if (isSink(config) && ifValid(() => secretsOf(parseSink(textData(config)))).includes(name)) {
       uses.push(
-        isAlertSink(spec)
+        isAlertSink(config)
           ? { purpose: 'an alert sink', remedy: `run "shoal alert sink rm ${spec.name}"`, config }
           : { purpose: 'an event sink', remedy, config },
       );
     }
     const isProvider = spec.labels[SIGN_IN_LABEL] !== undefined;
-    if (isProvider && ifValid(() => [parseProvider(spec.data).clientSecret]).includes(name))
+    if (isProvider && ifValid(() => [parseProvider(textData(config)).clientSecret]).includes(name))
       uses.push({ purpose: 'sign-in', remedy, config });
   }
   return uses;

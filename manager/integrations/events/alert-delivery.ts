@@ -2,6 +2,7 @@ import { backoffMs } from '../../../shared/async/backoff.ts';
 import { sleep, sleepOrAbort } from '../../../shared/clock.ts';
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { textData } from '../../model/secret-data.ts';
 import { isCritical } from './alert-changes.ts';
 import { type AttemptDeps, attempt } from './attempt.ts';
 import { Backlog } from './backlog.ts';
@@ -48,7 +49,7 @@ export class AlertDelivery {
   constructor(deps: AttemptDeps, config: Config) {
     this.#deps = deps;
     this.#config = config;
-    this.#settings = parseAlertSink(config.spec?.data ?? new Uint8Array());
+    this.#settings = parseAlertSink(textData(config));
     // The position 0 marks a sink that has not received the alerts that were active when it was added.
     this.#position = new Position(deps, config.id, 0);
     const { filter, target } = this.#settings;

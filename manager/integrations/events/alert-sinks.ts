@@ -3,6 +3,7 @@ import type { AlertSinkStatus } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isAlertSink, isHeartbeat } from '../../../shared/model/cluster/alert-sink.ts';
 import { invalid, precondition } from '../../model/errors.ts';
+import { textData } from '../../model/secret-data.ts';
 import { AlertDelivery } from './alert-delivery.ts';
 import { Heartbeat, type HeartbeatDeps } from './heartbeat.ts';
 import { parseAlertSink, secretsOf } from './settings.ts';
@@ -31,9 +32,10 @@ export class AlertSinks {
 
   list(): AlertSinkStatus[] {
     return [...this.#deps.store.all('config')]
-      .flatMap(({ id, spec }) => {
-        if (spec === undefined || !isAlertSink(spec)) return [];
-        const settings = parseAlertSink(spec.data);
+      .flatMap((config) => {
+        const { id, spec } = config;
+        if (spec === undefined || !isAlertSink(config)) return [];
+        const settings = parseAlertSink(textData(config));
         const secrets = secretsOf(settings);
         const missing = secrets.find((name) => !this.#deps.store.byName('secret', name));
         const error = missing
@@ -45,7 +47,7 @@ export class AlertSinks {
           type: settings.target.kind,
           secrets,
           error,
-          ...(isHeartbeat(spec) ? { minSeverity: '', previews: false } : settings.filter),
+          ...(isHeartbeat(config) ? { minSeverity: '', previews: false } : settings.filter),
         };
       })
       .sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -55,7 +57,7 @@ export class AlertSinks {
   async test(name: string, signal: AbortSignal): Promise<void> {
     const config = this.#deps.store.byName('config', name);
     if (config === undefined) throw new ShoalError('not-found', `alert sink ${name} not found`);
-    if (!isAlertSink(config.spec)) throw invalid(`config ${name} is not an alert sink`);
+    if (!isAlertSink(config)) throw invalid(`config ${name} is not an alert sink`);
     // The delivery of a new sink may not have started yet.
     const delivery = this.#deliveries.get(config.id) ?? deliveryOf(this.#deps, config);
     const { kind, error, waitMs = 0 } = await delivery.test(signal);
@@ -68,5 +70,5 @@ export class AlertSinks {
 }
 
 function deliveryOf(deps: HeartbeatDeps, config: Config): AlertDelivery | Heartbeat {
-  return isHeartbeat(config.spec) ? new Heartbeat(deps, config) : new AlertDelivery(deps, config);
+  return isHeartbeat(config) ? new Heartbeat(deps, config) : new AlertDelivery(deps, config);
 }

@@ -3,6 +3,7 @@ import { sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Alert, Config } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
+import { textData } from '../../model/secret-data.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type CloudEvent, earlierAlertEvents, eventsOf, gapEvent } from './cloud-event.ts';
 import { gather } from './gather.ts';
@@ -27,7 +28,7 @@ export async function deliver(
   signal: AbortSignal,
 ): Promise<void> {
   const { store, clock } = deps;
-  const settings = parseSink(config.spec?.data ?? new Uint8Array());
+  const settings = parseSink(textData(config));
   const source = `/shoal/clusters/${store.cluster()?.id ?? ''}`;
   // A new sink starts at the Raft index at which its config was written, regardless of when a leader first sees the
   // config.

@@ -1,6 +1,7 @@
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Config } from '../../../shared/gen/shoal/v1/objects.ts';
+import { textData } from '../../model/secret-data.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { type AttemptDeps, attempt } from './attempt.ts';
 import type { Message } from './messages/message.ts';
@@ -26,7 +27,7 @@ export class Heartbeat {
 
   constructor(deps: HeartbeatDeps, config: Config) {
     this.#deps = deps;
-    this.#settings = parseAlertSink(config.spec?.data ?? new Uint8Array());
+    this.#settings = parseAlertSink(textData(config));
     this.#position = new Position(deps, config.id, 0);
     this.#error = this.#position.failure ?? '';
   }

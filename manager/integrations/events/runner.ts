@@ -67,7 +67,7 @@ async function keepDelivering(
 ): Promise<void> {
   while (!signal.aborted) {
     try {
-      if (isAlertSink(config.spec)) await deps.alertSinks.deliver(config, signal);
+      if (isAlertSink(config)) await deps.alertSinks.deliver(config, signal);
       else await deliver(deps, config, signal);
     } catch (error) {
       deps.log.error('event sink delivery failed, restarting', { error: messageOf(error) });

@@ -6,7 +6,8 @@ import { EVENT_SINK_LABEL } from '../../../shared/labels/names.ts';
 import { isAlertSinkType } from '../../../shared/model/cluster/alert-sink.ts';
 import { parseHttpUrl, parseNatsUrls, parseRedisAddresses } from '../../../shared/net/address.ts';
 import { SEVERITIES } from '../../../shared/problems/kinds.ts';
-import { decodeJsonText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
+import { textData } from '../../model/secret-data.ts';
 import { type AlertFilter, DEFAULT_FILTER } from './alert-changes.ts';
 import { isMailAddress, parseMailServer } from './messages/mail.ts';
 import type { HttpService } from './messages/services.ts';
@@ -126,9 +127,9 @@ export function secretsOf({ target, auth: { username: _, ...secrets } }: SinkSet
  * which is possible if it got the sink label before sink configs were validated. This function runs in a commit
  * listener and must not throw.
  */
-export function pendingSecondsOf({ spec }: Config): number {
+export function pendingSecondsOf(config: Config): number {
   try {
-    return parseSink(spec?.data ?? new Uint8Array()).pendingSeconds;
+    return parseSink(textData(config)).pendingSeconds;
   } catch (error) {
     if (!isShoalError(error)) throw error;
     return DEFAULT_PENDING_SECONDS;
@@ -214,9 +215,10 @@ function eventTypes(value: unknown): string[] {
 }
 
 function parseObject(data: Uint8Array): Readonly<Record<string, unknown>> {
+  const text = decodeText(data, 'event sink: the config');
   let value: unknown;
   try {
-    value = JSON.parse(decodeJsonText(data));
+    value = JSON.parse(text);
   } catch (error) {
     throw new ShoalError('invalid-argument', 'event sink: the config is not valid JSON', {
       cause: error,

@@ -1,6 +1,6 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import type { SourceAuth } from '../../../shared/gen/shoal/v1/autoscale.ts';
-import { decodeText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 
 /** Returns the current content of a cluster secret, or undefined if it does not exist. */
 export type SecretLookup = (name: string) => Uint8Array | undefined;
@@ -20,7 +20,7 @@ export type Credentials = Readonly<{
 
 /**
  * Reads the secrets that `auth` refers to. A trailing newline is stripped, because editors add one to files. Throws
- * ShoalError `not-found` with the name of a missing secret.
+ * ShoalError `not-found` with the name of a missing secret, or `invalid-argument` if a secret is not text.
  */
 export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup): Credentials {
   const read = (name: string): string => {
@@ -32,7 +32,7 @@ export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup
         `secret ${name} not found: create it, or correct the name in auth`,
       );
     }
-    return decodeSecret(data).replace(/\r?\n$/, '');
+    return decodeText(data, `secret ${name}`).replace(/\n$/, '');
   };
   return {
     username: auth?.username ?? '',
@@ -42,16 +42,6 @@ export function credentialsOf(auth: SourceAuth | undefined, secret: SecretLookup
     credentials: read(auth?.credentialsSecret ?? ''),
     certificate: read(auth?.certificateSecret ?? ''),
   };
-}
-
-/** Decodes a secret as text. It may come from a file in any common encoding. */
-function decodeSecret(data: Uint8Array): string {
-  try {
-    return decodeText(data).text;
-  } catch {
-    // A password can contain bytes that are not valid in a text file.
-    return new TextDecoder().decode(data);
-  }
 }
 
 /** Returns the strings to redact from messages. */

@@ -1,5 +1,6 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import { type CertificateBundle, coversHost } from '../../../shared/pki/bundle.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import type { ReadView } from '../../store/types.ts';
 import { invalid, notFound } from '../errors.ts';
 import { secretData } from '../secret-data.ts';
@@ -44,7 +45,7 @@ export function eabKeyOf(
   if (eabSecret === '') return '';
   const data = secretData(view, eabSecret);
   if (data === undefined) throw notFound('EAB secret', eabSecret);
-  const key = new TextDecoder().decode(data).trim();
+  const key = decodeText(data, `the EAB secret ${eabSecret}`).trim();
   if (/^[\w+/-]+={0,2}$/.test(key)) return key;
   throw invalid(`the EAB secret ${eabSecret} must contain only the HMAC key in base64url encoding`);
 }

@@ -1,5 +1,5 @@
 import type { DnsSettings } from '../../../shared/gen/shoal/v1/dns.ts';
-import { decodeText } from '../../../shared/text/text.ts';
+import { decodeText } from '../../../shared/text/decode.ts';
 import type { ReadView } from '../../store/types.ts';
 import { invalid, notFound } from '../errors.ts';
 import { secretData } from '../secret-data.ts';
@@ -49,5 +49,5 @@ export function parseTsigKey(text: string): TsigKey | undefined {
 function textOf(view: Secrets, name: string): string {
   const data = secretData(view, name);
   if (data === undefined) throw notFound('secret', name);
-  return data.length > MAX_SECRET_BYTES ? '' : decodeText(data).text.trim();
+  return data.length > MAX_SECRET_BYTES ? '' : decodeText(data, `DNS: the secret ${name}`).trim();
 }

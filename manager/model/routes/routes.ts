@@ -9,6 +9,7 @@ import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import type { ReadView } from '../../store/types.ts';
+import { textData } from '../secret-data.ts';
 import { canarySplitOf } from '../services/canary.ts';
 import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
 import { wasStoppedForMove } from '../volumes/locations/placed.ts';
@@ -106,8 +107,9 @@ function withHashes(view: ReadView, route: HttpRoute): HttpRoute {
 
 /** Returns no hashes for a missing or invalid file, which makes the proxies reject all requests. */
 function hashesOfSecret(view: ReadView, name: string): Hashes {
-  const data = view.byName('secret', name)?.spec?.data;
-  if (data === undefined) return {};
+  const secret = view.byName('secret', name);
+  if (secret === undefined) return {};
+  const data = textData(secret);
   let hashes = parsedSecrets.get(data);
   try {
     hashes ??= parseHtpasswd(data);

@@ -5,6 +5,7 @@ import { Secret } from '../../../shared/gen/shoal/v1/objects.ts';
 import { StackValues } from '../../../shared/gen/shoal/v1/releases.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { STACK_VALUES_LABEL } from '../../../shared/labels/names.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { invalid, precondition } from '../errors.ts';
@@ -23,6 +24,11 @@ function secretOf(view: View, stack: string): Secret | undefined {
 export function valuesOf(view: View, stack: string): StackValues | undefined {
   const data = secretOf(view, stack)?.spec?.data;
   return data && StackValues.decode(data);
+}
+
+/** Returns the UTF-8 copies of the stack's files that were stored in another encoding, by name. */
+export function utf8FilesOf(view: View, stack: string): Record<string, Buffer> {
+  return secretOf(view, stack)?.utf8Copy?.files ?? {};
 }
 
 /** Returns a number that changes with the values of a stack, or 0 if it has none. */
@@ -56,10 +62,15 @@ export function valuesActions(
   if (stored === undefined && view.byName('secret', name) !== undefined)
     throw precondition(`the values of stack ${stack} need the name of secret ${name}: remove it`);
   const labels = { [STACK_VALUES_LABEL]: stack };
-  const secret = Secret.fromPartial({ id, spec: { name, labels, data } });
+  const before = valuesOf(view, stack)?.files ?? {};
+  const kept = Object.entries(utf8FilesOf(view, stack)).filter(([file]) =>
+    sameValue(before[file], values.files[file]),
+  );
+  const utf8Copy = kept.length > 0 ? { files: Object.fromEntries(kept) } : undefined;
+  const secret = Secret.fromPartial({ id, spec: { name, labels, data }, utf8Copy });
   return [
     stored
-      ? updateAction('secret', { ...stored, spec: secret.spec })
+      ? updateAction('secret', { ...stored, spec: secret.spec, utf8Copy: secret.utf8Copy })
       : createAction('secret', secret),
   ];
 }

@@ -7,6 +7,7 @@ import {
   takesTraffic,
   vipOf,
 } from '../../model/nodes/items.ts';
+import { withoutCopy } from '../../model/secret-data.ts';
 import { samplingOf } from '../../model/services/scaling.ts';
 import { drillTask, isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -25,11 +26,11 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
     }
     case 'secret': {
       const value = view.get('secret', first);
-      return value && { $case: 'secret', value };
+      return value && { $case: 'secret', value: withoutCopy(value) };
     }
     case 'config': {
       const value = view.get('config', first);
-      return value && { $case: 'config', value };
+      return value && { $case: 'config', value: withoutCopy(value) };
     }
     case 'sampling': {
       const value = samplingOf(view.get('service', first));

@@ -14,10 +14,15 @@ const MAX_PLAN_LINES = 200;
  * Returns the texts to mask. A stored file can be an env file, whose values appear without their names. `names` are those of
  * the stack and its services. A variable such as `POSTGRES_DB` often repeats one, and the printed commands need them.
  */
-export function secretsIn(values: StackValues | undefined, names: readonly string[]): string[] {
-  const { variables = {}, files: contents = {} } = values ?? {};
-  const files = Object.values(contents).map((data) => Buffer.from(data).toString());
-  const parsed = Object.values(contents).flatMap((data) =>
+export function secretsIn(
+  values: StackValues | undefined,
+  names: readonly string[],
+  utf8Files: StackValues['files'] = {},
+): string[] {
+  const { variables = {}, files: originals = {} } = values ?? {};
+  const contents = [...Object.values(originals), ...Object.values(utf8Files)];
+  const files = contents.map((data) => Buffer.from(data).toString());
+  const parsed = contents.flatMap((data) =>
     Object.values(fileVariables(data, variables)).flatMap((value) => value ?? []),
   );
   // Raw env files and other formats are not valid for the parser.

@@ -12,7 +12,7 @@ import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { sourceActions, unfollowActions } from '../../model/services/git-sources.ts';
 import { stateOf } from '../../model/services/releases.ts';
-import { valuesOf, valuesRevision } from '../../model/services/stack-values.ts';
+import { utf8FilesOf, valuesOf, valuesRevision } from '../../model/services/stack-values.ts';
 import { isDrill } from '../../model/volumes/drill.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { historyOf, servicesOf } from '../releases/history.ts';
@@ -204,7 +204,9 @@ class GitLoop {
         if (revision !== valuesRevision(store, source.id)) {
           revision = valuesRevision(store, source.id);
           const names = [source.id, ...servicesOf(store, source.id).keys()];
-          for (const secret of secretsIn(valuesOf(store, source.id), names)) secrets.add(secret);
+          const copies = utf8FilesOf(store, source.id);
+          for (const secret of secretsIn(valuesOf(store, source.id), names, copies))
+            secrets.add(secret);
           mask = maskOf([...secrets]);
         }
         const { lines, subject = run.subject, outcome, images = run.images } = event;

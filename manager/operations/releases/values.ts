@@ -19,6 +19,7 @@ import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { invalid } from '../../model/errors.ts';
 import {
+  utf8FilesOf,
   valueNames,
   valuesActions,
   valuesOf,
@@ -48,6 +49,7 @@ export function readValues(view: ReadView, caller: Caller, stack: string): Stack
   if (values && denial) throw new ShoalError('permission-denied', denial);
   return {
     values,
+    utf8Copy: { data: Buffer.alloc(0), files: utf8FilesOf(view, stack) },
     revision: valuesRevision(view, stack),
     obstacle: denial ?? '',
   };

@@ -7,6 +7,8 @@ export type StackValuesJson = Readonly<{
   Variables: StringMap;
   /** The content of each file in base64, by its path relative to the project. */
   Files: StringMap;
+  /** UTF-8 copies, in base64, of the files that were stored in another encoding. Absent if the daemon or the leader runs 0.7.0. */
+  Utf8Files?: StringMap;
   /** The credentials of each registry, in the JSON form of `X-Registry-Auth`. */
   Logins: StringMap;
   /** The variables that `x-generate` declares. Existing data can depend on them. */

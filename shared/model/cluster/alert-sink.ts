@@ -1,10 +1,13 @@
 import { isShoalError } from '../../errors.ts';
 import { type JsonFields, jsonFields } from '../../json/fields.ts';
 import { EVENT_SINK_LABEL } from '../../labels/names.ts';
-import { decodeJsonText } from '../../text/text.ts';
+import { decodeText } from '../../text/decode.ts';
 
-/** A config's spec. The dashboard imports this file, and the generated types need Node. */
-type Spec = Readonly<{ labels: Readonly<Record<string, string>>; data: Uint8Array }> | undefined;
+/** The dashboard imports this file, and the generated types need Node. */
+type Config = Readonly<{
+  spec: Readonly<{ labels: Readonly<Record<string, string>>; data: Uint8Array }> | undefined;
+  utf8Copy?: Readonly<{ data: Uint8Array }> | undefined;
+}>;
 
 /**
  * The types of event sinks that `shoal alert sink` manages. They receive alerts as readable messages instead of
@@ -31,24 +34,24 @@ export function isSinkSecretName(name: string): boolean {
 }
 
 /** Reports whether a config declares an alert sink. The other settings are not validated. */
-export function isAlertSink(spec: Spec): boolean {
-  return isAlertSinkType(settingsOf(spec).type);
+export function isAlertSink(config: Config): boolean {
+  return isAlertSinkType(settingsOf(config).type);
 }
 
-export function isHeartbeat(spec: Spec): boolean {
-  return settingsOf(spec).type === 'heartbeat';
+export function isHeartbeat(config: Config): boolean {
+  return settingsOf(config).type === 'heartbeat';
 }
 
 /** Reports whether a config declares a sink that selects its alerts. */
-export function hasAlertFilter(spec: Spec): boolean {
-  const settings = settingsOf(spec);
+export function hasAlertFilter(config: Config): boolean {
+  const settings = settingsOf(config);
   return 'min-severity' in settings || 'previews' in settings;
 }
 
-function settingsOf(spec: Spec): JsonFields {
+function settingsOf({ spec, utf8Copy }: Config): JsonFields {
   if (spec?.labels[EVENT_SINK_LABEL] === undefined) return {};
   try {
-    return jsonFields(decodeJsonText(spec.data));
+    return jsonFields(decodeText((utf8Copy ?? spec).data));
   } catch (error) {
     if (isShoalError(error, 'invalid-argument')) return {}; // The data is not text.
     throw error;

@@ -1,5 +1,5 @@
 import { ShoalError } from '../../errors.ts';
-import { decodeText } from '../../text/text.ts';
+import { decodeText } from '../../text/decode.ts';
 
 const MAX_USERS = 1000;
 const USER_NAME = /^[a-zA-Z0-9][\w.@+-]{0,63}$/;
@@ -26,7 +26,7 @@ const FIXED_COST = [
  */
 export function parseHtpasswd(bytes: Uint8Array): Record<string, string> {
   const hashes = new Map<string, string>();
-  for (const [index, text] of decodeText(bytes).text.split('\n').entries()) {
+  for (const [index, text] of decodeText(bytes).split('\n').entries()) {
     // Concatenated files have a byte order mark in the middle, which `trim` removes.
     const line = text.trim();
     if (line === '' || line.startsWith('#')) continue;

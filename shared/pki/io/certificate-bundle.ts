@@ -1,6 +1,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { messageOf, ShoalError } from '../../errors.ts';
+import { decodeText } from '../../text/decode.ts';
 import type { CertificateBundle } from '../bundle.ts';
 import { fromPem, toPem } from '../pem.ts';
 import { keyToPem } from './x509.ts';
@@ -24,8 +25,7 @@ const KEY_FORMATS = [
  */
 export function readBundle(data: Uint8Array): CertificateBundle {
   if (data.length > MAX_BYTES) throw invalid(`it is larger than ${MAX_BYTES / 1024} KiB`);
-  // PEM is ASCII, so removing the zero bytes also decodes UTF-16, which Windows PowerShell writes.
-  const text = Buffer.from(data.filter((byte) => byte !== 0)).toString('latin1');
+  const text = decodeText(data, 'it');
   const certificates = certificatesOf(text);
   const key = keyOf(text);
   const [leaf] = certificates

@@ -1,12 +1,11 @@
 // Completes the source of an edit with the stored values of its stack. As in the CLI, the source's own values come first.
 
 import { isShoalError } from '../../errors.ts';
-import { decodeText } from '../../text/text.ts';
 import { parseYamlDocuments } from '../compose/io/yaml.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { Project } from '../resolve/client.ts';
 import { type Generation, planGeneration } from '../values/generation.ts';
-import { type StoredValues, storedFile } from '../values/stored.ts';
+import { type StoredValues, storedFile, storedText } from '../values/stored.ts';
 import { declaredFormats, type Format } from '../values/x-generate.ts';
 import { readSource } from './read-source.ts';
 import { fileNameOf, type LoadContext, referencesOf, type Source, textOf } from './source.ts';
@@ -40,8 +39,8 @@ export function completeSource(
   // The loader stops at a missing file, so each round can reveal further ones.
   for (const _ of Object.keys(stored.Files)) {
     const found = readSource(source, context).missingFiles.flatMap((name) => {
-      const data = storedFile(stored, source.Directory, absolutePath(source.Directory, name));
-      return data ? [[name, decodeText(data).text] as const] : [];
+      const text = storedText(stored, source.Directory, absolutePath(source.Directory, name));
+      return text === undefined ? [] : [[name, text] as const];
     });
     if (found.length === 0) break;
     source = withVariables({

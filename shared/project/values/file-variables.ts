@@ -1,5 +1,5 @@
 import { isShoalError } from '../../errors.ts';
-import { decodeText } from '../../text/text.ts';
+import { decodeText } from '../../text/decode.ts';
 import { parseDotenv } from '../compose/dotenv.ts';
 import { atFile } from '../compose/environment.ts';
 import type { Variables } from '../compose/interpolate.ts';
@@ -7,7 +7,7 @@ import type { Variables } from '../compose/interpolate.ts';
 /** Returns the variables that a stored file assigns. A file that is not an env file, such as a certificate, has none. */
 export function fileVariables(data: Uint8Array, variables: Variables): Variables {
   try {
-    return atFile('', () => parseDotenv(decodeText(data).text, variables, { missing: '' }));
+    return atFile('', () => parseDotenv(decodeText(data), variables, { missing: '' }));
   } catch (error) {
     if (!isShoalError(error)) throw error;
     return {};

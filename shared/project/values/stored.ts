@@ -1,4 +1,6 @@
 import type { StackValuesChangeJson, StackValuesJson } from '../../docker/api/stack-values.ts';
+import { guessedText } from '../../migrations/format-2/guessed-text.ts';
+import { decodeText } from '../../text/decode.ts';
 import { type ClusterReader, statusOfError } from '../resolve/client.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
@@ -44,6 +46,29 @@ export function storedFile(
   path: string,
 ): Uint8Array | undefined {
   const name = storedNameOf(directory, path);
-  if (!Object.hasOwn(Files, name)) return undefined;
-  return Uint8Array.from(atob(Files[name] ?? ''), (character) => character.charCodeAt(0));
+  return Object.hasOwn(Files, name) ? fromBase64(Files[name] ?? '') : undefined;
+}
+
+/** Returns the bytes to decode when the stored file `name` is read as text, such as an env file. */
+export function storedTextData({ Files, Utf8Files }: StoredValues, name: string): Uint8Array {
+  const hasCopy = Utf8Files !== undefined && Object.hasOwn(Utf8Files, name);
+  const data = fromBase64((hasCopy ? Utf8Files : Files)[name] ?? '');
+  // A daemon or leader of 0.7.0 sends no copies, so the client derives the one that the migration will store.
+  const guessed = Utf8Files === undefined ? guessedText(data) : undefined;
+  return guessed === undefined ? data : new TextEncoder().encode(guessed);
+}
+
+/** Like `storedFile`, but decodes the content. Throws ShoalError `invalid-argument` if it is not text. */
+export function storedText(
+  stored: StoredValues,
+  directory: string,
+  path: string,
+): string | undefined {
+  const name = storedNameOf(directory, path);
+  if (!Object.hasOwn(stored.Files, name)) return undefined;
+  return decodeText(storedTextData(stored, name), `the stored file ${name}`);
+}
+
+function fromBase64(text: string): Uint8Array {
+  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 }

@@ -1,21 +1,19 @@
 import { createReadStream } from 'node:fs';
 import { messageOf, ShoalError } from '../../errors.ts';
-import { type DecodedText, decodeText } from '../text.ts';
+import { decodeText } from '../decode.ts';
 
 /** Maximum size of a text file. A larger file was almost certainly specified by mistake. */
 export const TEXT_MAX_BYTES = 16 * 1024 * 1024;
 
-/**
- * Reads a user-written text file and decodes it with decodeText(). `-` means standard input. Throws an Error that names
- * the file.
- */
+/** Reads and decodes a user-written text file. `-` means standard input. Throws a ShoalError that names the file. */
 export async function readTextFile(
   path: string,
   open: (path: string) => AsyncIterable<Uint8Array> = createReadStream,
-): Promise<DecodedText & { bytes: Uint8Array }> {
+  decode: (bytes: Uint8Array) => string = decodeText,
+): Promise<{ text: string; bytes: Uint8Array }> {
   try {
     const bytes = await readAll(path === '-' ? process.stdin : open(path));
-    return { ...decodeText(bytes), bytes };
+    return { text: decode(bytes), bytes };
   } catch (error) {
     throw new ShoalError('invalid-argument', `${path} cannot be read: ${fileReason(error)}`, {
       cause: error,

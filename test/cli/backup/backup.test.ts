@@ -12,6 +12,7 @@ import { BackupFileError, encodePreamble, MAGIC } from '../../../shared/backups/
 import { backupFrames } from '../../../shared/backups/wire.ts';
 import { BackupMessage } from '../../../shared/gen/shoal/v1/control.ts';
 import { useCheapBackupKeys } from '../../support/cheap-backup-keys.ts';
+import { GUESSED_FORMS } from '../../support/encodings.ts';
 import { partialFake } from '../../support/partial-fake.ts';
 
 useCheapBackupKeys();
@@ -155,6 +156,24 @@ for (const [name, file, legacyVariants] of SAVED) {
     }
   });
 }
+
+test('a passphrase file that is not UTF-8 opens existing backups, but encrypts no new one', async (t) => {
+  const file = join(await folder(t), 'pass');
+  for (const [form, encode] of Object.entries(GUESSED_FORMS)) {
+    await writeFile(file, encode('café crème\n'));
+    t.is((await passphrase(file, false)).value, 'café crème', form);
+    await t.throwsAsync(passphrase(file, true), { message: /pass cannot be read: .* not UTF-8/ });
+  }
+  // The first release decoded any file as UTF-8.
+  await writeFile(file, Buffer.from('61efe0f0eeebfc', 'hex'));
+  t.is((await passphrase(file, false)).value, `a${'\uFFFD'.repeat(6)}`);
+});
+
+test('the header of an RTF document is not a passphrase', async (t) => {
+  const file = join(await folder(t), 'pass');
+  await writeFile(file, '{\\rtf1\\ansi\ncorrect horse}');
+  await t.throwsAsync(passphrase(file, true), { message: /pass is rich text \(RTF\)/ });
+});
 
 test('a passphrase from the environment is normalized, and a wrong passphrase is rejected', async (t) => {
   t.is(passphraseOf('\uFEFFcorrect horse\r').value, 'correct horse');

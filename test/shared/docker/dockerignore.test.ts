@@ -1,5 +1,10 @@
 import test from 'ava';
-import { IgnoreRules, ignorePatterns, parseIgnore } from '../../../shared/docker/dockerignore.ts';
+import {
+  decodeIgnoreFile,
+  IgnoreRules,
+  ignorePatterns,
+  parseIgnore,
+} from '../../../shared/docker/dockerignore.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const TABLE: readonly [rules: string, ignored: string, kept: string][] = [
@@ -33,7 +38,9 @@ for (const [rules, ignored, kept] of TABLE) {
 }
 
 test('ignorePatterns() returns normalized patterns', (t) => {
-  const text = '\uFEFF# a comment\r\n/a/./b/\r\n! x/../c \n.\n\n../d\n';
+  const text = decodeIgnoreFile(
+    Buffer.from('\uFEFF# a comment\r\n/a/./b/\r\n! x/../c \n.\n\n../d\n', 'utf16le'),
+  );
   t.deepEqual(ignorePatterns(text), ['a/b', '!c']);
 });
 

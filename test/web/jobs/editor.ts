@@ -3,6 +3,7 @@ import { sourceWith } from '../../../shared/project/edit/source.ts';
 import { removeStack } from '../../../shared/project/steps/apply.ts';
 import { changeValues } from '../../../shared/project/values/stored.ts';
 import { hashOf } from '../../../web/route.ts';
+import { GUESSED_FORMS, SUPPORTED_FORMS } from '../../support/encodings.ts';
 import { editStack, FAST, replacing } from '../../support/stack-edit.ts';
 import { type Job, opened, row } from './job.ts';
 
@@ -69,6 +70,23 @@ export const EDITOR_JOBS: readonly Job[] = [
       t.deepEqual((await readDeployed(engine, 'wiki')).stored?.Files, { 'compose.yaml': FILE });
       await changeValues(engine, 'wiki', { Unset: ['TAG'] });
       await removeStack(engine, 'wiki');
+    },
+  },
+  {
+    title: 'open a Compose file from Windows',
+    async run({ t, openOverview }) {
+      const page = await openOverview();
+      await page.getByRole('button', { name: 'Deploy a stack' }).click();
+      const editor = opened(page, 'Deploy a stack');
+      await editor.getByLabel('Stack name').fill('docs');
+      const input = editor.locator('input[type=file]');
+      const open = (buffer: Buffer) =>
+        input.setInputFiles({ name: 'a.yaml', mimeType: 'text/plain', buffer });
+      await open(GUESSED_FORMS['UTF-16LE without a mark'](FILE));
+      await editor.getByText('a.yaml: the file is not UTF-8 text').waitFor();
+      await open(SUPPORTED_FORMS['UTF-16BE with a mark'](FILE));
+      await editor.getByText('compose.yaml:4: .env does not exist').waitFor();
+      t.is(await editor.getByLabel('Compose file').inputValue(), FILE);
     },
   },
   {

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../../shared/clock.ts';
-import { ignorePatterns } from '../../../../shared/docker/dockerignore.ts';
+import { decodeIgnoreFile, ignorePatterns } from '../../../../shared/docker/dockerignore.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { BytesMessage } from '../../../../shared/gen/buildkit/common.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -80,7 +80,7 @@ export async function openInputs(
       if (remote?.kind === 'files') return remote.files.read(IGNORE);
       return remote === undefined ? (await small(contextName, [IGNORE])).get(IGNORE) : undefined;
     });
-    const ignoreText = new TextDecoder().decode(ignore);
+    const ignoreText = decodeIgnoreFile(ignore);
     const namedContexts = new Map<string, NamedContext>();
     for (const [name, value] of options.namedContexts) {
       namedContexts.set(name.toLowerCase(), await namedContext(name, value));
@@ -139,7 +139,7 @@ export async function openInputs(
     switch (scheme) {
       case 'local': {
         const texts = await small(rest, [IGNORE]);
-        const exclude = ignorePatterns(new TextDecoder().decode(texts.get(IGNORE)));
+        const exclude = ignorePatterns(decodeIgnoreFile(texts.get(IGNORE)));
         return { kind: 'files', files: local(rest, exclude) };
       }
       case 'docker-image':

@@ -20,7 +20,7 @@ import {
   via,
 } from '../../../../shared/json/codec.ts';
 import { exactInteger } from '../../../../shared/json/integers.ts';
-import { asciiText } from '../../../../shared/text/text.ts';
+import { receivedText } from '../../../../shared/text/decode.ts';
 import { driverConfig } from '../../../containers/common/docker-json.ts';
 import { metaFields } from './meta.ts';
 import type { TlsInfo } from './node.ts';
@@ -78,7 +78,14 @@ const externalCa = struct<ExternalCa>({
   protocol: ['Protocol', text],
   url: ['URL', text],
   options: ['Options', sparse(textMap)],
-  certificatePem: ['CACert', via(text, asciiText, (pem) => pem)],
+  certificatePem: [
+    'CACert',
+    via(
+      text,
+      (pem) => receivedText(pem, 'the certificate of the external CA'),
+      (pem) => pem,
+    ),
+  ],
 });
 
 const optionalSwitch = maybe(struct<Switch>({ enabled: ['Enabled', flag] }));
@@ -204,9 +211,12 @@ export function suppliedRootOfInit(json: unknown): { certificatePem: string; key
   return textsOf(suppliedRootOfInitSpec.decode(json, '').spec.ca);
 }
 
-/** Normalizes the encoding. Clients send the CA files unchanged, and files from Windows can be UTF-16. */
+/** Docker's client sends the CA files unchanged, with their byte order marks and line endings. */
 function textsOf({ certificatePem, keyPem }: { certificatePem: string; keyPem: string }) {
-  return { certificatePem: asciiText(certificatePem), keyPem: asciiText(keyPem) };
+  return {
+    certificatePem: receivedText(certificatePem, 'the CA certificate'),
+    keyPem: receivedText(keyPem, 'the CA key'),
+  };
 }
 
 /**

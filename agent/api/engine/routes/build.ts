@@ -1,3 +1,4 @@
+import { decodeIgnoreFile } from '../../../../shared/docker/dockerignore.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { StatusResponse } from '../../../../shared/gen/buildkit/control.ts';
 import type { FetchedContext } from '../../../builder/context/types.ts';
@@ -275,7 +276,7 @@ async function requestOf(
     (await context.read('.dockerignore'));
   return {
     ...requestWith(query, dockerfile, client),
-    ignore: new TextDecoder().decode(ignore),
+    ignore: decodeIgnoreFile(ignore),
     context,
   };
 }

@@ -43,18 +43,24 @@ export function stackValueRoutes({ access }: Pick<EngineDeps, 'access'>): Route[
 
 function valuesJson({
   values = StackValues.create(),
+  utf8Copy,
   revision,
   obstacle,
 }: StackValuesResponse): StackValuesJson {
   return {
     Revision: revision,
     Variables: values.variables,
-    Files: Object.fromEntries(
-      Object.entries(values.files).map(([name, data]) => [name, data.toString('base64')]),
-    ),
+    Files: inBase64(values.files),
+    ...(utf8Copy && { Utf8Files: inBase64(utf8Copy.files) }),
     Logins: values.logins,
     Generated: values.generated,
     Imported: values.imported,
     ...(obstacle !== '' && { Obstacle: obstacle }),
   };
+}
+
+function inBase64(files: Readonly<Record<string, Buffer>>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(files).map(([name, data]) => [name, data.toString('base64')]),
+  );
 }

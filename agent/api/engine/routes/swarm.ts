@@ -10,7 +10,7 @@ import {
   uint32,
 } from '../../../../shared/json/codec.ts';
 import { formatUnlockKey } from '../../../../shared/pki/unlock-key.ts';
-import { asciiText } from '../../../../shared/text/text.ts';
+import { receivedText } from '../../../../shared/text/decode.ts';
 import {
   type Call,
   empty,
@@ -98,8 +98,7 @@ async function init(deps: Deps, call: Call): Promise<Reply> {
 
 async function join(deps: Deps, call: Call): Promise<Reply> {
   const given = joinRequest.decode(await call.json(), '');
-  // The token may come from a file with a Windows encoding or line ending.
-  const request = { ...given, joinToken: asciiText(given.joinToken).trim() };
+  const request = { ...given, joinToken: receivedText(given.joinToken, 'the join token').trim() };
   if (request.remoteAddresses.length === 0) {
     throw new HttpError(400, 'at least 1 RemoteAddr is required to join');
   }
@@ -164,8 +163,9 @@ async function unlock(deps: Deps, call: Call): Promise<Reply> {
   const { localState } = deps.membership.localStatus();
   if (localState === 'inactive') throw new HttpError(503, 'This node is not part of a swarm');
   if (localState !== 'locked') throw new HttpError(409, 'swarm is not locked');
+  const text = receivedText(key, 'the unlock key');
   // Continue even if the client disconnects, so that the node is not left partially unlocked.
-  await asSwarm(() => deps.membership.unlock(key, new AbortController().signal));
+  await asSwarm(() => deps.membership.unlock(text, new AbortController().signal));
   return empty();
 }
 

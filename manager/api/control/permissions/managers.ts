@@ -13,7 +13,7 @@ import {
   parseNatsUrls,
   parseRedisAddresses,
 } from '../../../../shared/net/address.ts';
-import { decodeText } from '../../../../shared/text/text.ts';
+import { decodeText } from '../../../../shared/text/decode.ts';
 import { parseMailServer } from '../../../integrations/events/messages/mail.ts';
 import { parseServiceUrl } from '../../../integrations/events/messages/services.ts';
 import { isSink, parseSink, type SinkSettings } from '../../../integrations/events/settings.ts';
@@ -23,6 +23,7 @@ import {
   networkLookup,
   resolveOnNetworks,
 } from '../../../integrations/outbound/service-networks.ts';
+import { textData } from '../../../model/secret-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { ifValid, secretUses } from '../secret-uses.ts';
 import { hasScopePrefix } from './other-teams.ts';
@@ -214,14 +215,14 @@ function clusterAddresses(view: ReadView): Address[] {
 function sinkAddresses(view: ReadView, target: SinkSettings['target']): Address[] {
   if (target.kind === 'email') return [parseMailServer(target.url)];
   if ('url' in target) return parseAddresses(target.url, target.kind === 'redis');
-  const data = view.byName('secret', target.urlSecret)?.spec?.data ?? new Uint8Array();
-  return ifValid(() => [addressOf(parseServiceUrl(target.kind, decodeText(data).text))]);
+  const data = textData(view.byName('secret', target.urlSecret));
+  return ifValid(() => [addressOf(parseServiceUrl(target.kind, decodeText(data)))]);
 }
 
 function sinksOf(view: ReadView): SinkSettings[] {
   return [...view.all('config')]
     .filter(isSink)
-    .flatMap(({ spec }) => ifValid(() => [parseSink(spec?.data ?? new Uint8Array())]));
+    .flatMap((config) => ifValid(() => [parseSink(textData(config))]));
 }
 
 function sourcesOf(spec: ServiceSpec): Source[] {

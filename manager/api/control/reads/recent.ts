@@ -1,4 +1,6 @@
+import type { Config, Secret } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { clusterEvents, locationEvent } from '../../../../shared/model/cluster/swarm-events.ts';
+import { withoutCopy } from '../../../model/secret-data.ts';
 import { hasNewRecord } from '../../../store/scale-log.ts';
 import type { Change, WatchableStore } from '../../../store/types.ts';
 
@@ -86,6 +88,8 @@ function withoutBulkData(change: Change): Change {
   return change;
 }
 
-function withoutData<T extends { spec?: { data: Buffer } | undefined }>(file: T): T {
-  return file.spec === undefined ? file : { ...file, spec: { ...file.spec, data: NO_DATA } };
+function withoutData<T extends Secret | Config>(file: T): T {
+  return file.spec === undefined
+    ? file
+    : { ...withoutCopy(file), spec: { ...file.spec, data: NO_DATA } };
 }

@@ -8,6 +8,7 @@ import type {
   TaskSpec,
   Volume,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { withoutCopy } from '../../../model/secret-data.ts';
 
 /**
  * Returns an object in the form that clients may receive. Removes secret data, registry credentials, signing keys,
@@ -20,8 +21,11 @@ export function redact(object: StoreObject): StoreObject {
       const { value } = kind;
       if (value.spec === undefined) return object;
       const spec = { ...value.spec, data: Buffer.alloc(0) };
-      return { kind: { $case: 'secret', value: { ...value, spec } } };
+      return { kind: { $case: 'secret', value: { ...withoutCopy(value), spec } } };
     }
+    case 'config':
+      if (kind.value.utf8Copy === undefined) return object;
+      return { kind: { $case: 'config', value: withoutCopy(kind.value) } };
     case 'service':
       return { kind: { $case: 'service', value: redactService(kind.value) } };
     case 'releaseSpec': {

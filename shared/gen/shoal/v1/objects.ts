@@ -1534,6 +1534,22 @@ export interface Secret {
   id: string;
   meta: Meta | undefined;
   spec: SecretSpec | undefined;
+  utf8Copy?: Utf8Copy | undefined;
+}
+
+/**
+ * The text of a secret or config that was stored in another encoding than UTF-8. Only a migration creates it. Managers read
+ * it in place of the data, which tasks still mount unchanged.
+ */
+export interface Utf8Copy {
+  data: Buffer;
+  /** The copies of the files among a stack's stored values. `data` is then empty. */
+  files: { [key: string]: Buffer };
+}
+
+export interface Utf8Copy_FilesEntry {
+  key: string;
+  value: Buffer;
 }
 
 export interface ConfigSpec {
@@ -1552,6 +1568,7 @@ export interface Config {
   id: string;
   meta: Meta | undefined;
   spec: ConfigSpec | undefined;
+  utf8Copy?: Utf8Copy | undefined;
 }
 
 /**
@@ -14738,7 +14755,7 @@ export const SecretDriver_OptionsEntry: MessageFns<SecretDriver_OptionsEntry> = 
 };
 
 function createBaseSecret(): Secret {
-  return { id: "", meta: undefined, spec: undefined };
+  return { id: "", meta: undefined, spec: undefined, utf8Copy: undefined };
 }
 
 export const Secret: MessageFns<Secret> = {
@@ -14751,6 +14768,9 @@ export const Secret: MessageFns<Secret> = {
     }
     if (message.spec !== undefined) {
       SecretSpec.encode(message.spec, writer.uint32(26).fork()).join();
+    }
+    if (message.utf8Copy !== undefined) {
+      Utf8Copy.encode(message.utf8Copy, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -14792,6 +14812,14 @@ export const Secret: MessageFns<Secret> = {
             message.spec = SecretSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.utf8Copy = Utf8Copy.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14814,6 +14842,154 @@ export const Secret: MessageFns<Secret> = {
     message.spec = (object.spec !== undefined && object.spec !== null)
       ? SecretSpec.fromPartial(object.spec)
       : undefined;
+    message.utf8Copy = (object.utf8Copy !== undefined && object.utf8Copy !== null)
+      ? Utf8Copy.fromPartial(object.utf8Copy)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseUtf8Copy(): Utf8Copy {
+  return { data: Buffer.alloc(0), files: {} };
+}
+
+export const Utf8Copy: MessageFns<Utf8Copy> = {
+  encode(message: Utf8Copy, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.data.length !== 0) {
+      writer.uint32(10).bytes(message.data);
+    }
+    globalThis.Object.entries(message.files).forEach(([key, value]: [string, Buffer]) => {
+      Utf8Copy_FilesEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Utf8Copy {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUtf8Copy();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.data = unpooled(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = Utf8Copy_FilesEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.files[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Utf8Copy>): Utf8Copy {
+    return Utf8Copy.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Utf8Copy>): Utf8Copy {
+    const message = createBaseUtf8Copy();
+    message.data = object.data ?? Buffer.alloc(0);
+    message.files = (globalThis.Object.entries(object.files ?? {}) as [string, Buffer][]).reduce(
+      (acc: { [key: string]: Buffer }, [key, value]: [string, Buffer]) => {
+        if (value !== undefined) {
+          acc[key] = value;
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseUtf8Copy_FilesEntry(): Utf8Copy_FilesEntry {
+  return { key: "", value: Buffer.alloc(0) };
+}
+
+export const Utf8Copy_FilesEntry: MessageFns<Utf8Copy_FilesEntry> = {
+  encode(message: Utf8Copy_FilesEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Utf8Copy_FilesEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUtf8Copy_FilesEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = unpooled(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Utf8Copy_FilesEntry>): Utf8Copy_FilesEntry {
+    return Utf8Copy_FilesEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Utf8Copy_FilesEntry>): Utf8Copy_FilesEntry {
+    const message = createBaseUtf8Copy_FilesEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? Buffer.alloc(0);
     return message;
   },
 };
@@ -14988,7 +15164,7 @@ export const ConfigSpec_LabelsEntry: MessageFns<ConfigSpec_LabelsEntry> = {
 };
 
 function createBaseConfig(): Config {
-  return { id: "", meta: undefined, spec: undefined };
+  return { id: "", meta: undefined, spec: undefined, utf8Copy: undefined };
 }
 
 export const Config: MessageFns<Config> = {
@@ -15001,6 +15177,9 @@ export const Config: MessageFns<Config> = {
     }
     if (message.spec !== undefined) {
       ConfigSpec.encode(message.spec, writer.uint32(26).fork()).join();
+    }
+    if (message.utf8Copy !== undefined) {
+      Utf8Copy.encode(message.utf8Copy, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -15042,6 +15221,14 @@ export const Config: MessageFns<Config> = {
             message.spec = ConfigSpec.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.utf8Copy = Utf8Copy.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -15063,6 +15250,9 @@ export const Config: MessageFns<Config> = {
     message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
     message.spec = (object.spec !== undefined && object.spec !== null)
       ? ConfigSpec.fromPartial(object.spec)
+      : undefined;
+    message.utf8Copy = (object.utf8Copy !== undefined && object.utf8Copy !== null)
+      ? Utf8Copy.fromPartial(object.utf8Copy)
       : undefined;
     return message;
   },

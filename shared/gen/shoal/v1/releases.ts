@@ -10,6 +10,7 @@ import {
   ReleaseNeed,
   ReleaseSource,
   ServiceSpec,
+  Utf8Copy,
   VolumeConversion,
 } from "./objects.ts";
 
@@ -344,6 +345,8 @@ export interface StackValuesResponse {
   revision: number;
   /** Why the caller cannot store values, or empty. */
   obstacle: string;
+  /** Absent only if the leader runs 0.7.0. */
+  utf8Copy?: Utf8Copy | undefined;
 }
 
 export interface ListStackDataRequest {
@@ -3409,7 +3412,7 @@ export const UpdateStackValuesRequest: MessageFns<UpdateStackValuesRequest> = {
 };
 
 function createBaseStackValuesResponse(): StackValuesResponse {
-  return { values: undefined, revision: 0, obstacle: "" };
+  return { values: undefined, revision: 0, obstacle: "", utf8Copy: undefined };
 }
 
 export const StackValuesResponse: MessageFns<StackValuesResponse> = {
@@ -3422,6 +3425,9 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
     }
     if (message.obstacle !== "") {
       writer.uint32(26).string(message.obstacle);
+    }
+    if (message.utf8Copy !== undefined) {
+      Utf8Copy.encode(message.utf8Copy, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -3463,6 +3469,14 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
             message.obstacle = reader.string();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.utf8Copy = Utf8Copy.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3485,6 +3499,9 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
       : undefined;
     message.revision = object.revision ?? 0;
     message.obstacle = object.obstacle ?? "";
+    message.utf8Copy = (object.utf8Copy !== undefined && object.utf8Copy !== null)
+      ? Utf8Copy.fromPartial(object.utf8Copy)
+      : undefined;
     return message;
   },
 };

@@ -222,13 +222,11 @@ test('parseDockerfile() reads files in the formats that editors save', (t) => {
   }
 });
 
-test('parseDockerfile() accepts any encoding in comments, but not in instructions', (t) => {
-  const comment = Uint8Array.of(0x23, 0xcf, 0xf0, 0xe8, 0xe2, 0xe5, 0xf2, 0x0a); // Cyrillic
-  const content = Buffer.concat([comment, Buffer.from('FROM a\nRUN printf "\u001b[1m"\n')]);
+test('parseDockerfile() accepts control characters, and names a file that is not UTF-8', (t) => {
+  const content = Buffer.from('FROM a\nRUN printf "\u001b[1m"\n');
   t.is(parseDockerfile({ name: 'x', content }).stages.length, 1);
-  const run = Buffer.concat([Buffer.from('FROM a\nRUN '), comment]);
-  t.throws(() => parseDockerfile({ name: 'x', content: run }), {
+  t.throws(() => parseDockerfile({ name: 'x', content: Buffer.from('# é\nFROM a', 'latin1') }), {
     instanceOf: BuildError,
-    message: /^cannot read x: /,
+    message: /^cannot read x: the file is not UTF-8 text/,
   });
 });

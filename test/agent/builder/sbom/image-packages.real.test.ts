@@ -107,7 +107,7 @@ test("the inventory lists the packages in an image's merged layers without follo
   t.like(document, {
     spdxVersion: 'SPDX-2.3',
     name: 'box:1',
-    comment: 'Not read:\n/opt/yarn.lock: not a text file',
+    comment: 'Not read:\n/opt/yarn.lock: the file is not UTF-8 text: save it as UTF-8',
     packages: { 0: { versionInfo: image.id }, 1: { sourceInfo: 'found in /var/lib/dpkg/status' } },
   });
   t.is(document.relationships.length, 3);

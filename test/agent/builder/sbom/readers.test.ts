@@ -313,7 +313,7 @@ test('the inventory reports oversized, binary and corrupt files and reads the ot
     [
       'pkg:golang/x.org/y@v1.0.0',
       '/a/yarn.lock: file is too large (1000000000 bytes)',
-      '/b/go.sum: not a text file',
+      '/b/go.sum: the file is not UTF-8 text: save it as UTF-8',
       '/c/composer.lock: expected an object',
     ],
   );

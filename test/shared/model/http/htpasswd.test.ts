@@ -24,7 +24,6 @@ test('encodings, line endings, comments and spaces do not change the result', (t
     Buffer.from(text),
     Buffer.from(`\ufeff${text}`),
     Buffer.from(`\ufeff${text}`, 'utf16le'),
-    Buffer.from(text, 'latin1'),
   ]) {
     t.deepEqual(parseHtpasswd(bytes), { ann: BCRYPT, 'bob@example.com': BCRYPT });
   }
