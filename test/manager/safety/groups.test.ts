@@ -3,7 +3,7 @@ import { StopBudget } from '../../../manager/safety/availability.ts';
 import { grantStop } from '../../../manager/safety/grant.ts';
 import { rebootRefusal } from '../../../manager/safety/reboot.ts';
 import { StoreOccupancy } from '../../../manager/scheduling/scheduler/occupancy.ts';
-import { NodeRole, NodeState, type Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NodeState, type Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { AVAILABILITY_GROUP_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { applyDirect } from '../../support/store.ts';
 import { hosts, member, type Objects, readyOn, replicas, type Spec, storeOf } from './support.ts';
@@ -58,21 +58,15 @@ test('a reboot is exempt only if no member can run on another node', (t) => {
 });
 
 test('of two permissions for different members, only the first commits', (t) => {
-  const olderManager = { node: hosts({ h3: { spec: { role: NodeRole.MANAGER } } }) };
-  for (const objects of [{}, olderManager]) {
-    const { store, grantOn } = groupOf([], objects);
-    const [first = [], second = []] = ['h1', 'h2'].map((id) => [...(grantOn(id).actions ?? [])]);
-    t.is(
-      first.some(({ action }) => action?.$case === 'expect'),
-      objects !== olderManager,
-    );
-    applyDirect(store, first);
-    const versions = () => [...store.all('service')].map(({ meta }) => meta?.version);
-    const before = versions();
-    applyDirect(store, second);
-    t.not(second.length, 0);
-    t.deepEqual(versions(), before);
-  }
+  const { store, grantOn } = groupOf([], {});
+  const [first = [], second = []] = ['h1', 'h2'].map((id) => [...(grantOn(id).actions ?? [])]);
+  t.true(first.some(({ action }) => action?.$case === 'expect'));
+  applyDirect(store, first);
+  const versions = () => [...store.all('service')].map(({ meta }) => meta?.version);
+  const before = versions();
+  applyDirect(store, second);
+  t.not(second.length, 0);
+  t.deepEqual(versions(), before);
 });
 
 test('a member on a silent node does not count as ready', (t) => {

@@ -287,13 +287,6 @@ test('plan() assigns tasks only to hosts that can attach their networks, and rep
   });
 });
 
-test('plan() skips hosts that would drop the network options of a task', (t) => {
-  const networks = [{ target: 'bridge', driverOptions: { a: 'b' } }];
-  t.like(plan(cluster(nodes(1)), [group(1, { networks })])[0], {
-    err: 'no suitable node (Shoal is older than 0.2.0 on 1 node)',
-  });
-});
-
 test('plan() does not filter by a plugin type that a node does not report', (t) => {
   t.deepEqual(
     spread(plan(cluster(nodes(1)), [{ ...group(1), plugins: ['Network/overlay', 'Authz/x'] }])),

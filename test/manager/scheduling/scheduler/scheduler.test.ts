@@ -10,13 +10,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
-import {
-  clusterFixture,
-  nodeFixture,
-  serviceFixture,
-  taskOf,
-  taskSpecFixture,
-} from '../../../support/objects.ts';
+import { nodeFixture, serviceFixture, taskOf, taskSpecFixture } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 
 const pending = (service: Service, fields: object = {}) =>
@@ -193,23 +187,6 @@ test('every unschedulable task gets a reason, even beyond the size of one round'
   const err = 'no suitable node (scheduling constraints not satisfied on 1 node)';
   t.true(tasks.every(({ id }) => fixture.task(id).status?.err === err));
   await fixture.stop();
-});
-
-test('a task waits while its node would ignore the image policy, until the policy is removed', async (t) => {
-  const waiting = pending(serviceFixture());
-  const cluster = clusterFixture({ spec: { imagePolicy: { keysPem: ['key'] } } });
-  const { rest, task, stop, store, writer } = await scheduling({
-    cluster: [cluster],
-    node: nodes(1),
-    task: [waiting],
-  });
-  await rest();
-  t.is(task(waiting.id).status?.err, 'no suitable node (Shoal is older than 0.2.0 on 1 node)');
-  const stored = store.cluster() ?? cluster;
-  await writer.write([updateAction('cluster', { ...stored, spec: clusterFixture().spec })]);
-  await rest();
-  t.is(task(waiting.id).nodeId, 'n0');
-  await stop();
 });
 
 const [OLD_DIGEST, NEW_DIGEST] = ['1', '2'].map((digit) => `sha256:${digit.repeat(64)}`) as [
