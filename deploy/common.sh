@@ -55,7 +55,6 @@ build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning 
 # Sets $build to the directory of the bundled programs (see build.ts).
 find_build() {
   build=$root/dist
-  # Earlier versions use `compiled`. After a downgrade, they could not run from a directory that contains bundles.
   ! is_checkout || build=$root/node_modules/.cache/shoal/build
 }
 # Reports whether no source file or npm package has changed since the build. It uses ctime, because copied files can keep an old mtime.

@@ -60,7 +60,7 @@ export const clusterUpgrade = command({
       value: '[USER@]HOST[:PORT]',
       many: true,
       about:
-        'SSH address of a node that can only be upgraded over SSH (default: the address that the node advertises)',
+        'SSH address of a node that builds the package, if the client cannot download it (default: the address that the node advertises)',
     },
     ...DETACH,
   },

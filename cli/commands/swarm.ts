@@ -1,7 +1,7 @@
 // The commands that call the `/swarm` routes of the Engine API, which create a cluster and change its membership.
 
 import type { SwarmJson } from '../../shared/docker/api/swarm.ts';
-import { type ClusterJson, initialSpec } from '../../shared/docker/api/swarm.ts';
+import { initialSpec } from '../../shared/docker/api/swarm.ts';
 import { systemClock } from '../../shared/io/system.ts';
 import { labelledToken } from '../../shared/pki/io/labelled-token.ts';
 import { formatJoinToken, parseJoinToken } from '../../shared/pki/join-token.ts';
@@ -18,7 +18,6 @@ import { readToken } from '../files/io/input-file.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
 import { printLine, printNote, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
-import { checkNewRanges } from '../provision/adoption.ts';
 import { joinCluster } from '../provision/io/join.ts';
 import { ADDRESS_RANGE_FLAG, addressRangesOf } from './address-ranges.ts';
 
@@ -72,7 +71,6 @@ export const clusterCreate = command({
       // A manager that forces a new cluster ignores the spec, and keeps its settings.
       ...initialSpec(switchOf(flags, 'mesh') ?? true, ranges),
     });
-    await checkNewRanges(ranges, () => engine.get<ClusterJson>('/swarm'));
     await engine.adoptCluster();
     if (flags['force-new-cluster'])
       return printLine(`This node (${id}) is now the only manager of the cluster.`);

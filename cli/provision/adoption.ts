@@ -35,18 +35,6 @@ export function rangesOf({ Spec, DefaultAddrPool = [] }: ClusterJson): RangeSett
   return { ...Spec.AddressRanges, overlays: DefaultAddrPool.join() };
 }
 
-/** Throws if a new cluster lacks a requested range. A daemon before version 0.4.0 ignores that part of the request. */
-export async function checkNewRanges(
-  ranges: RangeSettings,
-  readCluster: () => Promise<ClusterJson>,
-): Promise<void> {
-  if (Object.keys(ranges).length === 0) return;
-  if (differingRange(rangesOf(await readCluster()), ranges) === undefined) return;
-  throw new Error(
-    'the cluster was created without --address-range, which requires Shoal 0.4.0 on the host: run "shoal node leave --force" there, upgrade it, and repeat this command',
-  );
-}
-
 function differingRange(
   actual: RangeSettings | undefined,
   wanted: RangeSettings,

@@ -1,6 +1,8 @@
 import { formatBinarySize } from '../../shared/docker/size.ts';
 import { cidrsOverlap, parseCidr } from '../../shared/model/network/cidr.ts';
 import { isInSubnet, isPublic } from '../../shared/model/network/public-address.ts';
+import { isTooOld } from '../../shared/upgrade-path.ts';
+import { PREVIOUS_RELEASE } from '../../shared/version.ts';
 import { type Facts, isMember } from './facts.ts';
 import { allowCommand, blockedPorts, type Port, portText } from './firewall.ts';
 import { nodePorts } from './ports.ts';
@@ -110,11 +112,11 @@ function sudo({ isRoot }: Facts): Finding[] {
   );
 }
 
-function version({ shoal, hasRelay }: Facts): Finding[] {
-  if (shoal !== 'installed' || hasRelay) return [];
+function version({ shoal, version }: Facts): Finding[] {
+  if (shoal !== 'installed' || version === undefined || !isTooOld(version)) return [];
   return problem(
     'cluster',
-    'the installed version of Shoal does not support access over SSH',
+    `the server has Shoal ${version}, but this client requires ${PREVIOUS_RELEASE} or later`,
     'upgrade the package on the server',
   );
 }

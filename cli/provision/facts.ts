@@ -42,8 +42,8 @@ export type Facts = Readonly<{
   hasWireguardTools: boolean;
   /** `partial` is a package whose installation was interrupted. */
   shoal: 'absent' | 'partial' | 'installed';
-  /** Whether the installed version serves `ssh://` clients. It then also has the command `shoal context`. */
-  hasRelay: boolean;
+  /** The installed version of Shoal, if it is known. */
+  version: string | undefined;
   hasClusterState: boolean;
   /** Undefined if shoald does not respond. */
   membership: Membership | undefined;
@@ -95,7 +95,7 @@ fact docker; command -v dockerd
 fact wireguard; command -v wg
 fact package; dpkg-query -W -f '$''{db:Status-Status}' shoal
 fact shoal; command -v shoal
-fact relay; shoal context --help >/dev/null && echo yes
+fact version; shoal --version || dpkg-query -W -f '$''{Version}' shoal
 fact state; ls /var/lib/shoal/node.json
 fact info; ${apiRequest({ socket: SOCKET, path: '/info', timeoutSeconds: 30 })}
 fact ssh; echo "$SSH_CONNECTION"
@@ -153,7 +153,7 @@ export function parseFacts(output: string, startMs: number, endMs: number): Fact
     hasDocker: text('docker') !== '',
     hasWireguardTools: text('wireguard') !== '',
     shoal: isPartial ? 'partial' : text('shoal') === '' ? 'absent' : 'installed',
-    hasRelay: text('relay') !== '',
+    version: /\d+\.\d+\.\d+/.exec(text('version'))?.[0],
     hasClusterState: text('state') !== '',
     membership: membershipIn(parseApiResponse(text('info'))?.body ?? ''),
     ssh: { client, server, port: Number(port) },

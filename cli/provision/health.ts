@@ -1,5 +1,4 @@
 import type { FindingJson } from '../../shared/docker/api/extensions.ts';
-import { legacyManagerAddress } from '../../shared/reasons/legacy.ts';
 
 /** The checks of the whole cluster. Their problems can be the reason for adding a node, such as a lost volume or manager. */
 const CLUSTER_CHECKS = ['data', 'volumes', 'https', 'quorum'];
@@ -28,7 +27,6 @@ export function healthProblem(findings: readonly FindingJson[], peers: Peers): s
   return 'the mesh has not connected this node to all other nodes';
 }
 
-export function isAboutDownNode({ Check, Text, Address }: FindingJson, peers: Peers): boolean {
-  const address = Address ?? (Check === 'managers' ? legacyManagerAddress(Text) : undefined);
-  return address !== undefined && peers.downAddresses.includes(address);
+export function isAboutDownNode({ Address }: FindingJson, peers: Peers): boolean {
+  return Address !== undefined && peers.downAddresses.includes(Address);
 }

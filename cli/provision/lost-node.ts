@@ -21,7 +21,7 @@ import { writtenPaths } from './removal.ts';
 export type LossFacts = Readonly<{
   node: NodeJson;
   nodes: readonly NodeJson[];
-  /** The leader's answer for the node. Undefined if the leader runs an earlier version. */
+  /** The leader's answer for the node. Undefined if the user lacks the permission for a preview. */
   loss: NodeLossJson | undefined;
   /** The volumes of all nodes, with their users and series. */
   rows: readonly VolumeRowJson[];

@@ -5,7 +5,6 @@ import type { VolumeLocationJson } from '../../shared/docker/api/volume-location
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL, TASK_ID_LABEL } from '../../shared/labels/names.ts';
 import { isDataPath } from '../../shared/model/volume/classify.ts';
-import { legacyNodeWarnings } from '../../shared/reasons/legacy.ts';
 import { isSsh, type KnownServer } from '../engine/cluster-tie.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { type DatedTask, slotOf, taskLine } from '../service/replacements.ts';
@@ -113,14 +112,14 @@ export function quorumProblem(nodes: readonly NodeJson[], node: NodeJson): strin
  */
 export function stayingVolumes(
   node: NodeJson,
-  { Volumes, Warnings, NodeWarnings }: Omit<VolumeOverviewJson, 'NodeID'>,
+  { Volumes, NodeWarnings = [] }: Omit<VolumeOverviewJson, 'NodeID'>,
   locations: readonly VolumeLocationJson[],
   containers: readonly ContainerJson[],
 ): string[] {
   const name = hostnameOf(node);
-  const unknown =
-    NodeWarnings?.flatMap(({ NodeID, Warning }) => (NodeID === node.ID ? Warning : [])) ??
-    legacyNodeWarnings(Warnings, [name, node.ID]);
+  const unknown = NodeWarnings.flatMap(({ NodeID, Warning }) =>
+    NodeID === node.ID ? Warning : [],
+  );
   const staying = Volumes.flatMap(({ Name, Nodes, Copy, Unwritten }) => {
     const role = Nodes.find(({ ID }) => ID === node.ID)?.Role;
     if (role === undefined || role === 'attached' || Copy === 'outdated') return [];
@@ -154,7 +153,7 @@ function unmovedVolumeLine(volume: string, containers: readonly ContainerJson[])
   return `${subject} does not move with a task`;
 }
 
-/** Returns the host paths to which the tasks of a node can have written. A leader before 0.6.0 has no answer, so `tasks` then decide. */
+/** Returns the host paths to which the tasks of a node can have written. Without the leader's answer, `tasks` decide. */
 export function writtenPaths(loss: NodeLossJson | undefined, tasks: readonly TaskJson[]): string[] {
   const paths =
     loss?.Data.flatMap(({ Kind, Name }) => (Kind === 'path' ? Name : [])) ??

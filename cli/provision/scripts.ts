@@ -38,9 +38,6 @@ rm -f "$log"
 wait $!`;
 }
 
-/** Waits until the job of a lost connection has finished. */
-export const AWAIT_JOB_SCRIPT = `flock -w 3600 ${WORK_DIRECTORY}/lock true`;
-
 /** Writes standard input to `path`. The file appears only if its digest is correct. */
 export function uploadScript(path: string, sha256: string): string {
   return `mkdir -p ${WORK_DIRECTORY}

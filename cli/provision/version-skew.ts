@@ -1,5 +1,5 @@
 import type { MaintenanceNodeJson } from '../../shared/docker/api/maintenance.ts';
-import { compareVersions } from '../../shared/maintenance/selection.ts';
+import { compareVersions } from '../../shared/upgrade-path.ts';
 
 /** Returns a warning if a new node gets a version that no manager runs. Such a cluster works, but is rarely intended. */
 export function versionSkew(

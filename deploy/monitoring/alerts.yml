@@ -34,7 +34,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'No manager reports the list of problems, so most rules cannot fire: upgrade to Shoal 0.4.0 or later'
+          summary: 'No manager reports the list of problems, so most rules cannot fire: check that Prometheus scrapes the managers'
 
   # These rules select entries of the list of problems. Other metrics only add labels. ShoalProblem covers the kinds that have no other rule.
   - name: shoal-problems

@@ -52,8 +52,8 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
         `the ${plan.spec?.kind} is still ${plan.state}`,
     ),
     'heartbeat-extended': causeIf(
-      spec?.labels[ORIGINAL_HEARTBEAT_LABEL] !== undefined &&
-        'an upgrade over SSH has not restored the heartbeat period, so failed nodes are detected late',
+      (spec?.dispatcherHeartbeatNs ?? 0) > Number(spec?.labels[ORIGINAL_HEARTBEAT_LABEL]) &&
+        'an interrupted upgrade has not restored the heartbeat period, so failed nodes are detected late',
     ),
     'migration-waiting': migrationWaiting(view),
     'recovery-unfinished': causeIf(

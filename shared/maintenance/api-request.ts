@@ -1,4 +1,4 @@
-// Calls the Engine API from a shell script on a server, with any version of Shoal.
+// Calls the Engine API from a shell script on a server.
 
 import { quote } from './shell.ts';
 

@@ -31,7 +31,7 @@ export const DEFAULT_BATCH_SIZE = 5;
 export const DEFAULT_LB_DELAY_MS = 30_000;
 export const MAX_LB_DELAY_MS = 3_600_000;
 
-/** The label in which a cluster keeps its heartbeat period, in nanoseconds, while an upgrade over SSH has extended it. */
+/** The label in which an interrupted `cluster upgrade` of 0.7.0 can have left the cluster's own heartbeat period, in nanoseconds. */
 export const ORIGINAL_HEARTBEAT_LABEL = 'shoal-upgrade-heartbeat';
 
 const CORDONED: readonly Phase[] = ['moving', 'stopping', 'rebooting'];

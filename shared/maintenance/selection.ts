@@ -1,5 +1,6 @@
 import type { MaintenancePlan, MaintenanceSpec } from '../gen/shoal/v1/maintenance.ts';
 import { type Node, NodeAvailability, NodeState } from '../gen/shoal/v1/objects.ts';
+import { compareVersions } from '../upgrade-path.ts';
 import { shoalVersionOf } from '../version-gates/support.ts';
 import { phaseOf, recordIn } from './plan.ts';
 
@@ -11,13 +12,6 @@ const DEBIAN_ARCHITECTURES: Readonly<Record<string, string>> = {
 /** Returns Debian's name for an architecture that a node reports. */
 export function debianArchitecture(reported = ''): string {
   return DEBIAN_ARCHITECTURES[reported] ?? reported;
-}
-
-/** Compares the first three numbers of two versions. A suffix such as a Debian revision is ignored. */
-export function compareVersions(a: string, b: string): number {
-  const numbers = (version: string) => /^(\d+)\.(\d+)\.(\d+)/.exec(version)?.slice(1) ?? [];
-  const [left, right] = [numbers(a), numbers(b)];
-  return [0, 1, 2].map((i) => Number(left[i] ?? 0) - Number(right[i] ?? 0)).find(Boolean) ?? 0;
 }
 
 /** Returns the digest of the package for a node's architecture, if the upgrade has one. */
@@ -45,7 +39,7 @@ export function skipReason(
   const { status, description, managerStatus } = node;
   const version = shoalVersionOf(node);
   if (status?.state !== NodeState.READY) return 'the node is down';
-  if (description?.maintenance === undefined) return `Shoal ${version} cannot follow a plan`;
+  if (description?.maintenance === undefined) return 'the node has not reported its state yet';
   const refusal = description.maintenance.refusals[spec?.kind ?? ''];
   if (refusal !== undefined) return refusal;
   if (spec?.kind === 'upgrade') {

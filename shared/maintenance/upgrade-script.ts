@@ -11,8 +11,8 @@ export type UpgradeOptions = Readonly<{
   timeoutMs: number;
   /** Whether to reinstall the previous package after a failure. A manager's data can be too new for that package. */
   rollsBack: boolean;
-  /** A file that shoald keeps creating while it has a session with a manager. If absent, readiness is enough. */
-  sessionMarker?: string;
+  /** A file that shoald keeps creating while it has a session with a manager. */
+  sessionMarker: string;
 }>;
 
 /** The file in the script's directory that contains `RESULT_OK` or the reason of the failure. */
@@ -50,7 +50,7 @@ export function upgradeScript(options: UpgradeOptions): string {
   return `set +e
 umask 022
 mkdir -p ${quote(directory)} && cd ${quote(directory)} || exit
-marker=${quote(sessionMarker ?? '')}
+marker=${quote(sessionMarker)}
 finish() {
   rm -rf tree files.tar
   printf '%s\\n' "$1" >result.part && sync -d result.part && mv result.part ${RESULT_FILE}
@@ -68,12 +68,12 @@ install_package() {
   [ "$(main_pid)" != "$before" ] || systemctl restart shoald.service
 }
 comes_back() {
-  [ -z "$marker" ] || rm -f "$marker"
+  rm -f "$marker"
   end=$(($(uptime_seconds) + ${seconds}))
   while [ "$(uptime_seconds)" -le $end ]; do
     state=$(${apiRequest({ socket, path: '/readyz', timeoutSeconds: 5 })} 2>&1 | sed '$ {/^[0-9]*$/d;}')
     if [ "$state" = ok ]; then
-      if [ -z "$marker" ] || [ -e "$marker" ]; then return 0; fi
+      if [ -e "$marker" ]; then return 0; fi
       state='no session with a manager'
     fi
     sleep 0.25

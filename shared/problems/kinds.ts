@@ -590,9 +590,9 @@ const TABLE = {
     subject: 'cluster',
     severity: 'warning',
     condition:
-      "An upgrade over SSH temporarily increased the interval between the nodes' heartbeats, and has not reset it. The managers therefore take longer to detect a failed node.",
+      "An interrupted upgrade increased the interval between the nodes' heartbeats, and has not reset it. The managers therefore take longer to detect a failed node.",
     delayMs: 30 * MINUTE,
-    remedy: 'run "shoal cluster upgrade" again',
+    remedy: 'lower the period in steps with "docker swarm update --dispatcher-heartbeat"',
   },
   'migration-waiting': {
     subject: 'cluster',

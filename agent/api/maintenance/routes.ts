@@ -95,7 +95,7 @@ export function maintenanceRoutes(deps: Deps): Route[] {
 async function inspect({ access }: Deps, { caller, query, signal }: Call): Promise<Reply> {
   const control = access.control(caller);
   // The plan is read first, so that the nodes of a plan that has ended show their final phases.
-  const { cluster } = await control.getCluster(signal);
+  const { cluster, format } = await control.getCluster(signal);
   const { plan, window } = cluster?.maintenance ?? {};
   const omitsNodes = isTrue(query.get('open')) && !isOpen(plan);
   const nodes = omitsNodes ? [] : (await control.list('node', {}, signal)).objects;
@@ -117,6 +117,7 @@ async function inspect({ access }: Deps, { caller, query, signal }: Call): Promi
       TimeoutMs: window.timeoutMs,
       LBDelayMs: window.lbDelayMs,
     },
+    Format: format,
     Nodes: nodes.map((node) => nodeJson(node, plan, hasAutolock)),
   } satisfies MaintenanceJson);
 }
@@ -133,7 +134,7 @@ function nodeJson(
     Hostname: node.description?.hostname ?? '',
     Manager: node.managerStatus !== undefined,
     Version: shoalVersionOf(node),
-    FollowsPlans: node.description?.maintenance !== undefined,
+    FollowsPlans: true,
     Refusals: node.description?.maintenance?.refusals ?? {},
     NeedsReboot: node.description?.maintenance?.needsReboot ?? false,
     Phase: record?.phase ?? (isQueued ? 'waiting' : ''),

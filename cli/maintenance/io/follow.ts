@@ -2,7 +2,6 @@ import { MAINTENANCE_PATH, type MaintenanceJson } from '../../../shared/docker/a
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { statusIfSupported } from '../../engine/io/maintenance.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { repeat, repeatIdempotent } from '../../follow/io/repeat.ts';
 import { printLine, printNote } from '../../output/io/output.ts';
@@ -12,10 +11,8 @@ const CHECK = 'shoal cluster maintenance';
 /** The manager that the client uses is restarted too, and a reboot can take this long. */
 const UNREACHABLE_LIMIT_MS = 30 * 60_000;
 
-export async function readStatus(engine: Engine): Promise<MaintenanceJson> {
-  const status = await statusIfSupported(engine);
-  if (status !== undefined) return status;
-  throw new Error('this command requires Shoal 0.3.0 on the managers: run "shoal cluster upgrade"');
+export function readStatus(engine: Engine): Promise<MaintenanceJson> {
+  return engine.get<MaintenanceJson>(MAINTENANCE_PATH);
 }
 
 /** Starts a plan, and follows it unless `detach` is set. */
@@ -51,7 +48,7 @@ export async function followPlan(
   let shown = new Map<string, string>();
   const operation = { subject: 'the plan', check: CHECK, outageMs: UNREACHABLE_LIMIT_MS };
   const text = await follow(operation, async () => {
-    const status = await engine.get<MaintenanceJson>(MAINTENANCE_PATH);
+    const status = await readStatus(engine);
     const { Plan, Nodes } = status;
     if (Plan?.ID !== id) throw new Error('the plan has ended, and another one has replaced it');
     const lines = progressLines(status);

@@ -26,7 +26,7 @@ export class NodeServers {
   }
 
   /** Logs in to a server, and records which node it is. */
-  async open(target: SshTarget): Promise<Server> {
+  async #open(target: SshTarget): Promise<Server> {
     const known = [...this.#byNodeId.values()].find(
       (it) => sshAddress(it.target) === sshAddress(target),
     );
@@ -51,7 +51,7 @@ export class NodeServers {
     while (!this.#byNodeId.has(ID)) {
       const target = this.#given.shift();
       if (target === undefined) break;
-      await this.open(target);
+      await this.#open(target);
     }
     const stored = [...addressesOfNode(this.#tie, ID), node.Spec.Labels?.[SSH_ADDRESS_LABEL] ?? ''];
     const advertised = sshAddress({
@@ -62,7 +62,7 @@ export class NodeServers {
     for (const address of new Set([...stored.filter(isSsh), advertised])) {
       if (this.#byNodeId.has(ID)) break;
       try {
-        await this.open(parseSshTarget(address.replace(/(?<!\/)\/[^/].*/, '')));
+        await this.#open(parseSshTarget(address.replace(/(?<!\/)\/[^/].*/, '')));
         failures.push(`${address} is another host`);
       } catch (error) {
         failures.push(messageOf(error));

@@ -1,4 +1,5 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
+import { MAINTENANCE_PATH, type MaintenanceJson } from '../../../shared/docker/api/maintenance.ts';
 import type { ClusterJson, NodeJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import {
@@ -12,7 +13,6 @@ import { CONTROL_PORT } from '../../../shared/process/manager-start.ts';
 import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { statusIfSupported } from '../../engine/io/maintenance.ts';
 import type { SshTarget } from '../../engine/io/ssh.ts';
 import { hostnameOf } from '../../output/hostname.ts';
 import { printLine, warn } from '../../output/io/output.ts';
@@ -149,7 +149,7 @@ async function warnAboutVersions(
   { locations }: PackageSource,
 ): Promise<void> {
   if (servers.length === 0) return;
-  const nodes = (await statusIfSupported(api))?.Nodes ?? [];
+  const { Nodes: nodes } = await api.get<MaintenanceJson>(MAINTENANCE_PATH);
   for (const { facts, target } of servers) {
     const location = locations.get(facts.architecture);
     const version = location === undefined ? SHOAL_VERSION : versionInName(fileNameOf(location));

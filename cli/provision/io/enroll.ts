@@ -77,7 +77,7 @@ export async function confirmVoter(api: Api, server: Server, id: string): Promis
   });
 }
 
-/** Also asks the new manager, because an older manager shows a node as reachable before Raft has reached it. */
+/** Also asks the new manager, which has to have caught up. */
 async function isVoter(api: Api, server: Server, id: string): Promise<boolean> {
   if (!(await isReachable(api, id))) return false;
   // The server rejects the request until its manager has started and caught up.

@@ -14,7 +14,7 @@ import { type SshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { OUTAGE_MS } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, warn } from '../../output/io/output.ts';
-import { adoptionProblem, checkNewRanges, rangesOf } from '../adoption.ts';
+import { adoptionProblem, rangesOf } from '../adoption.ts';
 import { type Facts, isMember } from '../facts.ts';
 import { NO_PEERS } from '../health.ts';
 import { nodePorts } from '../ports.ts';
@@ -145,7 +145,6 @@ async function createCluster(server: Server, { hasMesh, ranges }: InitOptions): 
       ...initialSpec(hasMesh, ranges),
     }),
   );
-  await checkNewRanges(ranges, () => callManager<ClusterJson>(server, '/swarm'));
 }
 
 /** Enables ACME, unless it is already enabled. */

@@ -10,7 +10,6 @@ import { readLocations } from '../../../shared/project/resolve/volume-locations.
 import type { BackupSource } from '../../backup/io/backup-source.ts';
 import { readCoverage } from '../../backup/io/coverage.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { explainOldVersion } from '../../volume/io/replace.ts';
 import { type LossPlan, planLoss } from '../lost-node.ts';
 import { previewRemoval } from './preview.ts';
 
@@ -75,9 +74,7 @@ export class Backups {
     const engine = this.#engine;
     const { Target } = await engine.get<BackupJson>('/cluster/backup-schedule');
     if (Target === '') return [];
-    const listed = await engine
-      .get<StoredBackupJson[]>('/cluster/backups')
-      .catch(explainOldVersion);
+    const listed = await engine.get<StoredBackupJson[]>('/cluster/backups');
     return listed.map(({ Name }) => Name);
   }
 }
@@ -109,10 +106,12 @@ export async function readLoss(engine: Engine, node: NodeJson, backups: Backups)
     Spec.Labels?.[AVAILABILITY_GROUP_LABEL] ? ID : [],
   );
   const members = service.length === 0 ? [] : await engine.get<TaskJson[]>('/tasks', { service });
-  const [{ stored, targetError }, loss] = [listing, preview?.loss];
+  const [{ stored, targetError }, loss] = [listing, preview.loss];
   const tasks = [...own, ...members];
   const doubts = [
-    ...(loss?.Doubts ?? ['the leader runs an earlier version, so this list can be incomplete']),
+    ...(loss?.Doubts ?? [
+      'you lack the permission to list the data of hosts, so this list can be incomplete',
+    ]),
     ...(targetError ? [`the backups cannot be read: ${targetError}`] : []),
   ];
   return {

@@ -6,7 +6,6 @@ import { messageOf } from '../../../shared/errors.ts';
 import { addressesOfNode } from '../../engine/cluster-tie.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { ifUnsupported } from '../../engine/io/problems.ts';
 import { parseSshTarget } from '../../engine/io/ssh.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { hostnameOf } from '../../output/hostname.ts';
@@ -57,8 +56,6 @@ export async function prepareNodes(
     engine.get<NodeJson[]>('/nodes'),
     readReplicationNodes(engine),
   ]);
-  if (support === undefined)
-    throw new Error('preparing a cluster requires Shoal 0.5.0: upgrade the cluster');
   const { tie } = context === undefined ? {} : requireContext(context);
   const chosen =
     references.length === 0
@@ -126,19 +123,19 @@ function awaitReturn(api: Api, node: NodeJson): Promise<void> {
   });
 }
 
-/** Waits up to `withinMs` until a node can hold copies. Returns undefined if the managers are too old to say. */
+/** Waits up to `withinMs` until a node can hold copies. */
 async function supportOf(api: Api, nodeId: string, withinMs: number) {
   const endMs = performance.now() + withinMs;
   const operation = { subject: 'the check of the backing store', check: 'shoal doctor' };
   const { found } = await follow({ ...operation, intervalMs: 1_000 }, async () => {
-    const found = (await readReplicationNodes(api))?.find(({ ID }) => ID === nodeId);
+    const found = (await readReplicationNodes(api)).find(({ ID }) => ID === nodeId);
     return found?.Problem && performance.now() < endMs ? undefined : { found };
   });
   return found;
 }
 
 function readReplicationNodes(api: Api) {
-  return api.get<ReplicationNodeJson[]>('/cluster/replication').catch(ifUnsupported);
+  return api.get<ReplicationNodeJson[]>('/cluster/replication');
 }
 
 function readyText({ UsesFiles }: ReplicationNodeJson): string {

@@ -9,7 +9,7 @@ import { warn } from '../../output/io/output.ts';
 
 type Api = Pick<Engine, 'post'>;
 
-/** Returns what a plan would do. A manager of an earlier release rejects the action, and starts nothing. */
+/** Returns what a plan would do. */
 export async function previewPlan(api: Api, Plan: object): Promise<readonly NodePreviewJson[]> {
   const request = { Action: 'preview', Plan };
   const preview = () => api.post<{ Previews: NodePreviewJson[] }>(MAINTENANCE_PATH, request);
@@ -27,14 +27,14 @@ export async function warnAboutMemory(api: Api, Plan: object): Promise<readonly 
 }
 
 /**
- * Returns what delays the removal of a node, and what its loss would do. Returns undefined if the managers are too old to have blockers and the
- * availability rule, which were added together. With `TimeoutMs`, the leader asks the node for its present data.
+ * Returns what delays the removal of a node, and what its loss would do. With `TimeoutMs`, the leader asks the node for its
+ * present data.
  */
 export async function previewRemoval(
   api: Api,
   nodeId: string,
   TimeoutMs?: number,
-): Promise<Readonly<{ obstacle: string; loss?: NodeLossJson | undefined }> | undefined> {
+): Promise<Readonly<{ obstacle: string; loss?: NodeLossJson | undefined }>> {
   try {
     const [preview] = await previewPlan(api, { Kind: 'removal', Nodes: [nodeId], TimeoutMs });
     return { obstacle: preview?.Obstacle ?? '', loss: preview?.Loss };
@@ -42,7 +42,6 @@ export async function previewRemoval(
     if (!(error instanceof EngineError)) throw error;
     // A preview needs the permission to use hosts, and a removal does not. The managers check the blockers again anyway.
     if (error.status === 403) return { obstacle: '' };
-    if ([400, 404, 501].includes(error.status)) return undefined;
     throw error;
   }
 }

@@ -9,7 +9,6 @@ import { readLocations } from '../../../shared/project/resolve/volume-locations.
 import { addressesOfNode, OtherClusterError, withoutNode } from '../../engine/cluster-tie.ts';
 import { requireContext } from '../../engine/io/contexts.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { ifUnsupported } from '../../engine/io/problems.ts';
 import { resolveTarget } from '../../engine/io/resolve-target.ts';
 import { parseSshTarget, sshAddress } from '../../engine/io/ssh.ts';
 import { follow } from '../../follow/io/follow.ts';
@@ -134,7 +133,7 @@ async function checkBeforeDrain(
   isReplaceable: (replicatedVolume: string) => boolean,
 ): Promise<() => Promise<string[]>> {
   const preview = await previewRemoval(engine, node.ID, force ? FORCED_INVENTORY_MS : INVENTORY_MS);
-  const inventory = preview?.loss?.Inventory;
+  const inventory = preview.loss?.Inventory;
   if (inventory !== undefined) {
     const facts = { hostname: hostnameOf(node), isReplaceable };
     const locations = await readLocations(engine, {});
@@ -147,7 +146,7 @@ async function checkBeforeDrain(
         node.ID,
         force ? FORCED_INVENTORY_MS : INVENTORY_MS,
       );
-      const left = after?.loss?.Inventory ?? {
+      const left = after.loss?.Inventory ?? {
         Items: [],
         Unknown: 'the leader has not listed the data',
       };
@@ -156,8 +155,8 @@ async function checkBeforeDrain(
       );
     };
   }
-  // Before version 0.7.0, nodes do not report their data.
-  const tasks = preview?.loss ? [] : await engine.get<TaskJson[]>('/tasks', { node: [node.ID] });
+  // The user lacks the permission for a preview, or the node has not reported its data yet.
+  const tasks = preview.loss ? [] : await engine.get<TaskJson[]>('/tasks', { node: [node.ID] });
   const containers = await containersOf(connected, node, candidates, force);
   const volumes = async (moving: readonly VolumeLocationJson[]) => {
     const overview = await engine.get<VolumeOverviewJson>('/cluster/volumes');
@@ -166,7 +165,7 @@ async function checkBeforeDrain(
   };
   const before = [
     ...(await volumes(await readLocations(engine, { node: node.ID }))),
-    ...stayingBinds(writtenPaths(preview?.loss, tasks), containers),
+    ...stayingBinds(writtenPaths(preview.loss, tasks), containers),
   ];
   checkData(hostnameOf(node), before, force);
   return async () => (await volumes([])).filter((line) => !before.includes(line));
@@ -199,12 +198,10 @@ async function replaceableCopies(engine: Engine, nodeId: string): Promise<string
   const { Volumes } = await engine.get<VolumeOverviewJson>('/cluster/volumes?skipSizes=1');
   const copies = copiesOn(Volumes, nodeId);
   if (copies.length === 0) return [];
-  const nodes = await engine
-    .get<ReplicationNodeJson[]>('/cluster/replication')
-    .catch(ifUnsupported);
+  const nodes = await engine.get<ReplicationNodeJson[]>('/cluster/replication');
   return copies
     .filter(({ Nodes }) =>
-      nodes?.some(({ ID, Problem }) => Problem === '' && !Nodes.some((copy) => copy.ID === ID)),
+      nodes.some(({ ID, Problem }) => Problem === '' && !Nodes.some((copy) => copy.ID === ID)),
     )
     .map(({ Name }) => Name);
 }
@@ -352,7 +349,7 @@ async function waitForBlockers(
   const endMs = performance.now() + withinMs;
   await waitFor(`the blockers of ${hostnameOf(node)}`, withinMs, async () => {
     signal?.throwIfAborted();
-    const obstacle = (await previewRemoval(engine, node.ID))?.obstacle ?? '';
+    const { obstacle } = await previewRemoval(engine, node.ID);
     if (obstacle === '') return true;
     if (performance.now() >= endMs)
       throw new Error(`cannot remove ${hostnameOf(node)} yet: ${obstacle}`);

@@ -71,14 +71,6 @@ export async function callApi<T>({ shell }: Server, path: string, body?: unknown
   return JSON.parse(responseBody(path, output).trim() || '{}');
 }
 
-/** Downloads a binary response of the server's Engine API. */
-export async function downloadFromApi({ shell }: Server, path: string): Promise<Buffer> {
-  const request = apiRequest({ socket: SOCKET, path, timeoutSeconds: 0 });
-  const encoded = await shell.run(`${request} 2>/dev/null | base64 -w 65536`);
-  const output = Buffer.from(encoded, 'base64');
-  return Buffer.from(responseBody(path, output.toString('latin1')), 'latin1');
-}
-
 function responseBody(path: string, output: string): string {
   const response = parseApiResponse(output);
   if (response === undefined) throw new Error('the response of shoald is incomplete');

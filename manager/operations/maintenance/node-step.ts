@@ -2,7 +2,7 @@ import { formatCompactDuration } from '../../../shared/docker/duration.ts';
 import type { NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { phaseOf } from '../../../shared/maintenance/plan.ts';
-import { compareVersions } from '../../../shared/maintenance/selection.ts';
+import { compareVersions } from '../../../shared/upgrade-path.ts';
 import { shoalVersionOf } from '../../../shared/version-gates/support.ts';
 import { enter } from '../../model/nodes/maintenance-plan.ts';
 import type { Checks } from './checks.ts';

@@ -5,6 +5,8 @@ export type MaintenanceJson = Readonly<{
   /** The current plan, or the last one. */
   Plan?: MaintenancePlanJson | undefined;
   Window?: RebootWindowJson | undefined;
+  /** The data format of the cluster's state. */
+  Format?: Integer | undefined;
   Nodes: readonly MaintenanceNodeJson[];
 }>;
 
@@ -39,7 +41,7 @@ export type MaintenanceNodeJson = Readonly<{
   Manager: boolean;
   /** The node's version of Shoal. */
   Version: string;
-  /** False if the node's version is too old for maintenance plans. */
+  /** Always true. Without it, a client of 0.7.0 would upgrade the node over SSH. */
   FollowsPlans: boolean;
   /** Why the host refuses an `upgrade` or a `reboot`, by the kind of plan. */
   Refusals?: Readonly<Record<string, string>>;
@@ -63,7 +65,7 @@ export type NodePreviewJson = Readonly<{
   /** Set if the node's tasks are not expected to fit in the memory of the other nodes. */
   Warning?: string;
   Interruptions: readonly InterruptionJson[];
-  /** Present in the preview of a removal, unless the leader runs 0.5.0 or earlier. */
+  /** Present in the preview of a removal. */
   Loss?: NodeLossJson;
   /** The services whose tasks a drain stops without a replacement. Present in the preview of a removal, if there are any. */
   Stops?: readonly Readonly<{ Service: string; Cause: string }>[];
@@ -91,7 +93,7 @@ export type NodeLossJson = Readonly<{
   Data: readonly Readonly<{ Kind: string; Name: string }>[];
   /** Open questions about the mounts of the node's services. */
   Doubts: readonly string[];
-  /** Absent if the leader or the node runs 0.6.0 or earlier. */
+  /** Absent if the node has not reported its data yet. */
   Inventory?: InventoryJson;
 }>;
 

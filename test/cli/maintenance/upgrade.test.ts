@@ -3,12 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { type Engine, EngineError } from '../../../cli/engine/io/engine.ts';
-import { readStatus } from '../../../cli/maintenance/io/follow.ts';
 import { upgradeCluster } from '../../../cli/maintenance/io/upgrade.ts';
 import { sha256 } from '../../../cli/provision/io/package-files.ts';
+import { UPGRADE_WAYS } from '../../../shared/upgrade-path.ts';
+import { PREVIOUS_RELEASE } from '../../../shared/version.ts';
 import { partialFake } from '../../support/partial-fake.ts';
 
-const PACKAGE = 'shoal_0.4.0_amd64.deb';
+const PACKAGE = 'shoal_98.0.0_amd64.deb';
 const directory = mkdtempSync(join(tmpdir(), 'shoal-upgrade-'));
 writeFileSync(join(directory, PACKAGE), 'package');
 writeFileSync(join(directory, 'SHA256SUMS'), `${sha256(Buffer.from('package'))}  ${PACKAGE}\n`);
@@ -31,7 +32,7 @@ function upgradeManager(
   Architecture: string,
   Reachability: string,
   Refusals: Readonly<Record<string, string>> = {},
-  others: readonly object[] = [],
+  others: readonly Readonly<{ node: object; status: object }>[] = [],
 ): Promise<void> {
   const node = {
     ID: 'n1',
@@ -40,10 +41,14 @@ function upgradeManager(
     ManagerStatus: { Reachability },
   };
   const engine = engineWith({
-    '/version': {},
     '/swarm': { Spec: {} },
-    '/nodes': [node, ...others],
-    '/cluster/maintenance': { Nodes: [{ ID: 'n1', Version, FollowsPlans: true, Refusals }] },
+    '/nodes': [node, ...others.map((other) => other.node)],
+    '/cluster/maintenance': {
+      Nodes: [
+        { ID: 'n1', Hostname: 'h1', Version, Refusals },
+        ...others.map(({ status }) => status),
+      ],
+    },
   });
   return upgradeCluster(engine, {
     packages: [join(directory, PACKAGE)],
@@ -58,30 +63,48 @@ function upgradeManager(
 }
 
 test('a manager that is ready but unreachable needs a package too', async (t) => {
-  await t.throwsAsync(upgradeManager('0.3.0', 'aarch64', 'unreachable'), {
+  await t.throwsAsync(upgradeManager(PREVIOUS_RELEASE, 'aarch64', 'unreachable'), {
     message: /h1 needs a package for arm64/,
   });
 });
 
 test('an older package is refused before the backup', async (t) => {
-  await t.throwsAsync(upgradeManager('0.5.0', 'x86_64', 'reachable'), {
-    message: 'no node can be upgraded\nskipped h1: the node runs the newer 0.5.0',
+  await t.throwsAsync(upgradeManager('99.0.0', 'x86_64', 'reachable'), {
+    message: 'no node can be upgraded\nskipped h1: the node runs the newer 99.0.0',
   });
 });
 
 test('a host that refuses upgrades needs no package and causes no backup', async (t) => {
-  await t.throwsAsync(upgradeManager('0.3.0', 'aarch64', 'reachable', { upgrade: 'excluded' }), {
-    message: 'no node can be upgraded\nskipped h1: excluded',
-  });
+  await t.throwsAsync(
+    upgradeManager(PREVIOUS_RELEASE, 'aarch64', 'reachable', { upgrade: 'excluded' }),
+    {
+      message: 'no node can be upgraded\nskipped h1: excluded',
+    },
+  );
 });
 
 test('a node that has never connected is skipped and listed by its ID', async (t) => {
-  const silent = { ID: 'n2', Description: {}, Status: { State: 'unknown' } };
-  await t.throwsAsync(upgradeManager('0.5.0', 'x86_64', 'reachable', {}, [silent]), {
+  const silent = {
+    node: { ID: 'n2', Description: {}, Status: { State: 'unknown' } },
+    status: { ID: 'n2', Hostname: '', Version: '0.0.1' },
+  };
+  await t.throwsAsync(upgradeManager('99.0.0', 'x86_64', 'reachable', {}, [silent]), {
     message: /\nskipped n2: the node is down$/,
   });
 });
 
-test('readStatus() explains that a manager is too old for plans', async (t) => {
-  await t.throwsAsync(readStatus(engineWith({})), { message: /requires Shoal 0\.3\.0/ });
+test('a node that is too old prevents the upgrade, even if it is down or excluded', async (t) => {
+  const old = (ID: string, State: string, Refusals: object) => ({
+    node: { ID, Description: { Hostname: ID }, Status: { State } },
+    status: { ID, Hostname: ID, Version: '0.0.1', Refusals },
+  });
+  const others = [old('h3', 'down', {}), old('h2', 'ready', { upgrade: 'excluded' })];
+  const { message } = await t.throwsAsync(
+    upgradeManager(PREVIOUS_RELEASE, 'x86_64', 'reachable', {}, others),
+  );
+  t.regex(
+    message,
+    /too old:\n {2}h2 runs Shoal 0\.0\.1\n {2}h3 runs Shoal 0\.0\.1\nIf a node is gone/,
+  );
+  t.true(message.endsWith(UPGRADE_WAYS));
 });

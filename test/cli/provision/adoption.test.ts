@@ -1,5 +1,5 @@
 import test from 'ava';
-import { adoptionProblem, checkNewRanges } from '../../../cli/provision/adoption.ts';
+import { adoptionProblem } from '../../../cli/provision/adoption.ts';
 
 const OWN = { isProvisioned: true, hasServices: true, hasMesh: true };
 
@@ -20,16 +20,4 @@ test('adoptionProblem() does not ignore an address range that the cluster lacks'
   const problem = (ranges: Record<string, string>) => adoptionProblem(cluster, OWN.hasMesh, ranges);
   t.is(problem({ tasks: '10.9.0.0/16', mesh: '169.254.192.0/18' }), undefined);
   t.regex(problem({ mesh: '10.8.0.0/18' }) ?? '', /another address range "mesh"/);
-});
-
-test('checkNewRanges() detects a daemon that has ignored the ranges', async (t) => {
-  const ranges = { tasks: '10.9.0.0/16', overlays: '10.8.0.0/16' };
-  const cluster = (Spec: object, pool: string) => async () => ({
-    JoinTokens: { Worker: '', Manager: '' },
-    DefaultAddrPool: [pool],
-    Spec,
-  });
-  const AddressRanges = { tasks: ranges.tasks };
-  await checkNewRanges(ranges, cluster({ AddressRanges }, ranges.overlays));
-  await t.throwsAsync(checkNewRanges(ranges, cluster({}, '10.0.0.0/8')), { message: /0\.4\.0/ });
 });

@@ -23,7 +23,7 @@ const listens = (program: string, port: number, protocol = 'tcp') => ({
 });
 const daemon = (LocalNodeState: string, NodeID = ''): Partial<Facts> => ({
   shoal: 'installed',
-  hasRelay: true,
+  version: '99.0.0',
   membership: { NodeID, NodeAddr: '', LocalNodeState, ControlAvailable: false },
 });
 const UFW = 'Status: active\nDefault: deny (incoming)\n22/tcp   ALLOW IN    Anywhere\n';
@@ -61,7 +61,7 @@ const CASES: readonly (readonly [string, Partial<Facts>, ...string[]])[] = [
   ['an SSH client in the subnet of the bridge', BEHIND_BRIDGE, 'problem network'],
   ['such a client with a route', { ...BEHIND_BRIDGE, routes: ['172.17.4.4'] }],
   ['an interrupted installation', { shoal: 'partial' }],
-  ['an old version', { ...daemon('inactive'), hasRelay: false }, 'problem cluster'],
+  ['an old version', { ...daemon('inactive'), version: '0.0.1' }, 'problem cluster'],
   ['a running daemon on another system', { ...daemon('inactive'), ...os('arch') }],
   ['a worker of this cluster', { ...daemon('active', 'own'), ...listens('node', 7947) }],
   ['a node that serves routes', { ...daemon('active', 'own'), ...listens('haproxy', 80) }],

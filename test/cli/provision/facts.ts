@@ -21,7 +21,7 @@ export const EMPTY_SERVER: Facts = {
   hasDocker: false,
   hasWireguardTools: false,
   shoal: 'absent',
-  hasRelay: false,
+  version: undefined,
   hasClusterState: false,
   membership: undefined,
   ssh: { client: '198.51.100.9', server: '203.0.113.2', port: 22 },

@@ -58,11 +58,10 @@ test('healthProblem() accepts an unreachable manager only if the leader cannot r
     Level: 'problem',
     Text,
     Remedy: '',
+    Address: '10.0.0.2:2377',
   }));
   t.is(healthProblem(found, { ...NO_PEERS, downAddresses: ['10.0.0.2:2377'] }), undefined);
   t.truthy(healthProblem(found, { ...NO_PEERS, downAddresses: ['10.0.0.3:2377'] }));
-  const reworded = found.map((one) => ({ ...one, Text: 'no answer', Address: '10.0.0.2:2377' }));
-  t.is(healthProblem(reworded, { ...NO_PEERS, downAddresses: ['10.0.0.2:2377'] }), undefined);
 });
 
 test('healthProblem() accepts a missing overlay path only to a node that is down', (t) => {

@@ -121,7 +121,6 @@ for (const [title, change, record, stays] of VOLUMES) {
 
 test('stayingVolumes() reports that the volumes of the node are unknown', (t) => {
   const Warnings = ['node h1: cannot read its volumes', 'node h10: cannot read its volumes'];
-  t.deepEqual(stayingVolumes(node(1), { Volumes: [], Warnings }, [], []), Warnings.slice(0, 1));
   const NodeWarnings = [1, 10].map((n) => ({ NodeID: node(n).ID, Warning: `no list from h${n}` }));
   t.deepEqual(stayingVolumes(node(1), { Volumes: [], Warnings, NodeWarnings }, [], []), [
     'no list from h1',

@@ -220,8 +220,8 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'quorum-at-risk': 'real hosts',
   'no-quorum': 'real hosts',
   'reboot-overdue': { notRun: 'It reboots a host, as test/e2e/maintenance.test.ts does.' },
-  'heartbeat-extended': { notRun: "It repeats the user's command, with its package." },
   'migration-waiting': { notRun: 'It needs a manager of the previous release.' },
+  'heartbeat-extended': { notRun: "It is a command of Docker's client." },
   'recovery-unfinished': {
     notRun: "It repeats the user's command, as test/e2e/recovery.test.ts does.",
   },

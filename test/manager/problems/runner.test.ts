@@ -245,19 +245,23 @@ test('a failed release raises one alert, which its undo keeps and the next succe
 
 test('a heartbeat period that an upgrade has left extended raises one alert, across leader changes', async (t) => {
   const { store, writer, clock, told, changeLeader, end } = await watched();
-  const setLabels = (labels: Record<string, string>) => {
+  const setPeriod = (dispatcherHeartbeatNs: number) => {
     const cluster = store.cluster();
-    const changed = Cluster.fromPartial({ ...cluster, spec: { ...cluster?.spec, labels } });
+    const labels = { [ORIGINAL_HEARTBEAT_LABEL]: '5000000000' };
+    const changed = Cluster.fromPartial({
+      ...cluster,
+      spec: { ...cluster?.spec, labels, dispatcherHeartbeatNs },
+    });
     return writer.write([updateAction('cluster', changed)]);
   };
-  await setLabels({ [ORIGINAL_HEARTBEAT_LABEL]: '5000000000' });
+  await setPeriod(120e9);
   await clock.advance(29 * 60_000);
   t.deepEqual(told, []);
   await clock.advance(2 * 60_000);
   await changeLeader();
   await clock.advance(60_000);
   t.regex(told.join('\n'), /^begin heartbeat-extended: .* late$/);
-  await setLabels({});
+  await setPeriod(5e9);
   await clock.advance(2_000);
   t.regex(told[1] ?? '', /^end heartbeat-extended/);
   await end();

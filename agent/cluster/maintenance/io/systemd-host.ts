@@ -7,12 +7,12 @@ import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenanc
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { runChecked, runProgram } from '../../../../shared/io/run-program.ts';
 import { PLAN_KINDS, type PlanKind } from '../../../../shared/maintenance/plan.ts';
-import { compareVersions } from '../../../../shared/maintenance/selection.ts';
 import {
   RESULT_FILE,
   RESULT_OK,
   upgradeScript,
 } from '../../../../shared/maintenance/upgrade-script.ts';
+import { compareVersions } from '../../../../shared/upgrade-path.ts';
 import { hasSystemd } from '../../../containers/runtime/io/systemd.ts';
 import type { PackageStore } from '../../../host/packages/io/package-store.ts';
 import { type OutdatedProcess, replacedAtMs } from '../../../host/process/io/outdated-processes.ts';

@@ -44,6 +44,7 @@ export function clusterInfo({ store, consensus, clock, rootDigest }: ControlDeps
     managerToken: formatJoinToken({ rootDigest: digest, secret: managerSecret }),
     nodes: store.count('node'),
     managers,
+    format: store.format,
     leaderId: leader?.member.nodeId ?? '',
     rootDigest: digest,
     signingRootDigest: rootDigest(signingRoot(rootOf(cluster)).certificatePem),

@@ -616,7 +616,11 @@ export interface ClusterInfo {
   rootDigest: string;
   signingRootDigest: string;
   /** The current root, followed by the root that replaces it and the retained former roots. */
-  knownRootsPem?: string | undefined;
+  knownRootsPem?:
+    | string
+    | undefined;
+  /** The data format of the store. */
+  format?: number | undefined;
 }
 
 export interface UpdateClusterRequest {
@@ -5550,6 +5554,7 @@ function createBaseClusterInfo(): ClusterInfo {
     rootDigest: "",
     signingRootDigest: "",
     knownRootsPem: undefined,
+    format: undefined,
   };
 }
 
@@ -5581,6 +5586,9 @@ export const ClusterInfo: MessageFns<ClusterInfo> = {
     }
     if (message.knownRootsPem !== undefined) {
       writer.uint32(74).string(message.knownRootsPem);
+    }
+    if (message.format !== undefined) {
+      writer.uint32(80).uint32(message.format);
     }
     return writer;
   },
@@ -5670,6 +5678,14 @@ export const ClusterInfo: MessageFns<ClusterInfo> = {
             message.knownRootsPem = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.format = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5698,6 +5714,7 @@ export const ClusterInfo: MessageFns<ClusterInfo> = {
     message.rootDigest = object.rootDigest ?? "";
     message.signingRootDigest = object.signingRootDigest ?? "";
     message.knownRootsPem = object.knownRootsPem ?? undefined;
+    message.format = object.format ?? undefined;
     return message;
   },
 };

@@ -114,7 +114,7 @@ export interface MaintenanceReport {
   attempt: string;
   phase: string;
   error: string;
-  /** Since when the host has needed a reboot. Absent before version 0.4.0. */
+  /** Since when the host has needed a reboot. */
   needsRebootSinceMs?: number | undefined;
 }
 
@@ -162,7 +162,7 @@ export interface NodePreview {
   warning?:
     | string
     | undefined;
-  /** Set in the preview of a removal, unless the leader runs 0.5.0 or earlier. */
+  /** Set in the preview of a removal. */
   loss?:
     | NodeDataLoss
     | undefined;
@@ -180,7 +180,7 @@ export interface NodeDataLoss {
   data: NodeData[];
   /** What is not known about the mounts of the node's services. */
   doubts: string[];
-  /** Absent if the leader or the node runs 0.6.0 or earlier. */
+  /** Absent if the node has not reported its data yet. */
   inventory?: NodeInventory | undefined;
 }
 

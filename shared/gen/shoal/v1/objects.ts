@@ -1405,7 +1405,7 @@ export interface NodeStatus {
   state: NodeState;
   message: string;
   address: string;
-  /** The rule that set the deadline of a node that is down, or `left`. Absent before version 0.3.0. */
+  /** The rule that set the deadline of a node that is down, or `left`, or `too-old`. Absent before version 0.3.0. */
   downRule?: string | undefined;
 }
 

@@ -109,7 +109,21 @@ export interface LivenessDigest {
     | boolean
     | undefined;
   /** Set by a manager that has many sessions. */
-  series?: DigestSeries | undefined;
+  series?:
+    | DigestSeries
+    | undefined;
+  /** The nodes whose sessions were refused since the last digest, because their version is too old. */
+  refused?: RefusedNodes | undefined;
+}
+
+export interface RefusedNodes {
+  /** By node id. */
+  descriptions: { [key: string]: NodeDescription };
+}
+
+export interface RefusedNodes_DescriptionsEntry {
+  key: string;
+  value: NodeDescription | undefined;
 }
 
 /** Links consecutive digests of a manager, so that they can omit steady sessions. */
@@ -827,7 +841,15 @@ export const NodeSession: MessageFns<NodeSession> = {
 };
 
 function createBaseLivenessDigest(): LivenessDigest {
-  return { managerId: "", sessions: [], departed: [], lagMs: undefined, surging: undefined, series: undefined };
+  return {
+    managerId: "",
+    sessions: [],
+    departed: [],
+    lagMs: undefined,
+    surging: undefined,
+    series: undefined,
+    refused: undefined,
+  };
 }
 
 export const LivenessDigest: MessageFns<LivenessDigest> = {
@@ -849,6 +871,9 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
     }
     if (message.series !== undefined) {
       DigestSeries.encode(message.series, writer.uint32(50).fork()).join();
+    }
+    if (message.refused !== undefined) {
+      RefusedNodes.encode(message.refused, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -914,6 +939,14 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
             message.series = DigestSeries.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.refused = RefusedNodes.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -938,6 +971,144 @@ export const LivenessDigest: MessageFns<LivenessDigest> = {
     message.surging = object.surging ?? undefined;
     message.series = (object.series !== undefined && object.series !== null)
       ? DigestSeries.fromPartial(object.series)
+      : undefined;
+    message.refused = (object.refused !== undefined && object.refused !== null)
+      ? RefusedNodes.fromPartial(object.refused)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRefusedNodes(): RefusedNodes {
+  return { descriptions: {} };
+}
+
+export const RefusedNodes: MessageFns<RefusedNodes> = {
+  encode(message: RefusedNodes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.descriptions).forEach(([key, value]: [string, NodeDescription]) => {
+      RefusedNodes_DescriptionsEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RefusedNodes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRefusedNodes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = RefusedNodes_DescriptionsEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.descriptions[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RefusedNodes>): RefusedNodes {
+    return RefusedNodes.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RefusedNodes>): RefusedNodes {
+    const message = createBaseRefusedNodes();
+    message.descriptions = (globalThis.Object.entries(object.descriptions ?? {}) as [string, NodeDescription][]).reduce(
+      (acc: { [key: string]: NodeDescription }, [key, value]: [string, NodeDescription]) => {
+        if (value !== undefined) {
+          acc[key] = NodeDescription.fromPartial(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    return message;
+  },
+};
+
+function createBaseRefusedNodes_DescriptionsEntry(): RefusedNodes_DescriptionsEntry {
+  return { key: "", value: undefined };
+}
+
+export const RefusedNodes_DescriptionsEntry: MessageFns<RefusedNodes_DescriptionsEntry> = {
+  encode(message: RefusedNodes_DescriptionsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== undefined) {
+      NodeDescription.encode(message.value, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RefusedNodes_DescriptionsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRefusedNodes_DescriptionsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = NodeDescription.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RefusedNodes_DescriptionsEntry>): RefusedNodes_DescriptionsEntry {
+    return RefusedNodes_DescriptionsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RefusedNodes_DescriptionsEntry>): RefusedNodes_DescriptionsEntry {
+    const message = createBaseRefusedNodes_DescriptionsEntry();
+    message.key = object.key ?? "";
+    message.value = (object.value !== undefined && object.value !== null)
+      ? NodeDescription.fromPartial(object.value)
       : undefined;
     return message;
   },
