@@ -41,6 +41,7 @@ export function nodeRows(nodes: readonly NodeJson[], ownId: string): Listing {
 }
 
 export function nodeStatusText({ Status }: NodeJson): string {
+  if (Status.DownRule === 'too-old') return 'Down (version too old)';
   return `${capital(Status.State)}${Status.DiskPressure ? ' (disk pressure)' : ''}${Status.Joining ? ' (joining)' : Status.OutwardOnly ? ' (outward only)' : ''}`;
 }
 

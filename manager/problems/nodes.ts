@@ -3,6 +3,7 @@
 import { type Node, NodeState } from '../../shared/gen/shoal/v1/objects.ts';
 import { RESTORED_LABEL } from '../../shared/labels/names.ts';
 import { isRunning } from '../../shared/model/replica/task.ts';
+import { UPGRADE_NODE } from '../../shared/upgrade-path.ts';
 import { displayName } from '../model/find.ts';
 import { isDown, isDrained, isJoining } from '../model/nodes/node-state.ts';
 import { isOutwardOnly, isUnreachable } from '../model/nodes/outward-only.ts';
@@ -69,6 +70,7 @@ function nodeDown({ view }: Facts, node: Node): Finding {
   const pooled = view.cluster()?.hostPool?.hosts.find(({ nodeId }) => nodeId === node.id);
   if (pooled?.state === 'removing') return UNCHANGED;
   const cause = (node.status?.message || 'the node is not responding') + staleNames(view, node);
+  if (node.status?.downRule === 'too-old') return { cause, remedy: UPGRADE_NODE };
   const isExpected = node.status?.downRule === 'left' || isDrained(node);
   return {
     cause,

@@ -267,6 +267,7 @@ export class SimManager implements Served {
       setPeers: (peers) => {
         if (lives()) this.#peers = new Set(peers.keys());
       },
+      refuseUnversioned: () => undefined,
       notifyRemoved: (id) => {
         if (lives()) network.send(this.id, id, { kind: 'removed' });
       },

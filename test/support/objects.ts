@@ -17,6 +17,7 @@ import {
   TaskSpec,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { SHOAL_VERSION } from '../../shared/version.ts';
 import type { MessageInitShape } from './types.ts';
 
 let counter = 0;
@@ -40,6 +41,7 @@ export function nodeFixture(fields: Partial<MessageInitShape<typeof Node>> = {})
       platform: { architecture: 'x86_64', os: 'linux' },
       resources: { nanoCpus: 4_000_000_000, memoryBytes: 8 * 1024 ** 3 },
       engineVersion: '28.2.2',
+      shoalVersion: SHOAL_VERSION,
       plugins: ['Network/overlay', 'Volume/local', 'Log/json-file'],
       dataPathAddress: '10.0.0.1',
       overlayMtu: 1450,

@@ -22,6 +22,7 @@ import type { Random } from '../../../shared/random.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
+import { nodeVersionProblem, UPGRADE_NODE } from '../../../shared/upgrade-path.ts';
 import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import {
   type AgentClusterInfo,
@@ -323,7 +324,15 @@ export class Dispatcher {
     }
     switch (message.$case) {
       case 'hello': {
-        const why = this.#versionProblem(message.value.description?.features);
+        const { description } = message.value;
+        const tooOld = nodeVersionProblem(description);
+        if (description !== undefined && tooOld !== undefined) {
+          this.#liveness.refused(session.nodeId, description);
+          // Agents of every release keep their containers and their identity after this code, and try again.
+          session.close(new ShoalError('failed-precondition', `${tooOld}: ${UPGRADE_NODE}`));
+          return;
+        }
+        const why = this.#versionProblem(description?.features);
         if (why !== undefined) {
           session.close(new ShoalError('failed-precondition', why));
           return;

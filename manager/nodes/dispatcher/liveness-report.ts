@@ -1,6 +1,6 @@
 import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type NodeDescription, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   LivenessDigest,
   LivenessResponse,
@@ -62,6 +62,8 @@ export class LivenessReport {
   readonly #busy: BusyAgents | undefined;
   /** Nodes whose agent announced its shutdown with a goodbye message that has not been reported to the leader yet. */
   readonly #departed = new Set<string>();
+  /** The descriptions of the nodes that were refused as too old, and have not been reported to the leader yet. */
+  readonly #refused = new Map<string, NodeDescription>();
   /** Sessions with changes to report before the next periodic digest. */
   readonly #changedSessions = new Set<DispatcherSession>();
   /** The node description that the current leader has already received, by session. */
@@ -115,6 +117,11 @@ export class LivenessReport {
     this.#wakeup.notify();
   }
 
+  /** Records that a node's session was refused because of the version in its description. */
+  refused(nodeId: string, description: NodeDescription): void {
+    this.#refused.set(nodeId, description);
+  }
+
   forget(session: DispatcherSession): void {
     this.#changedSessions.delete(session);
   }
@@ -132,6 +139,7 @@ export class LivenessReport {
   }
 
   opened(nodeId: string): void {
+    this.#refused.delete(nodeId);
     this.#missing.connected(nodeId);
   }
 
@@ -233,6 +241,7 @@ export class LivenessReport {
     const { term, leaderRaftId } = consensus.status();
     const leader = `${term}/${leaderRaftId ?? ''}`;
     const departed = [...this.#departed];
+    const refused = [...this.#refused];
     const sessions: NodeSession[] = [];
     const descriptions: [DispatcherSession, DescribedTo][] = [];
     for (const session of of) {
@@ -263,9 +272,11 @@ export class LivenessReport {
     sessions.push(...this.#restartingAgents());
     const told = () => {
       for (const id of departed) this.#departed.delete(id);
+      for (const [id] of refused) this.#refused.delete(id);
       for (const [session, to] of descriptions) this.#described.set(session, to);
     };
     const digest: LivenessDigest = { managerId: nodeId, sessions, departed };
+    if (refused.length > 0) digest.refused = { descriptions: Object.fromEntries(refused) };
     const lagMs = Math.round(this.#lag.lagMs);
     if (lagMs > 0) digest.lagMs = lagMs;
     if (admission.isSurging) digest.surging = true;

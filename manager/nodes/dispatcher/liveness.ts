@@ -10,6 +10,7 @@ import {
 import type { LivenessDigest, NodeSession } from '../../../shared/gen/shoal/v1/peer.ts';
 import { allowedSilenceMs } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { nodeVersionProblem } from '../../../shared/upgrade-path.ts';
 import {
   DEFAULT_HEARTBEAT_MS,
   MISSED_HEARTBEATS,
@@ -121,6 +122,15 @@ export class Liveness {
       this.#changed.add(session.nodeId);
       hasChanged = true;
     }
+    for (const [nodeId, description] of Object.entries(digest.refused?.descriptions ?? {})) {
+      // A delayed report must not replace the description of a node that has been upgraded meanwhile.
+      const node = view.get('node', nodeId);
+      if (node?.status?.state === NodeState.READY && !nodeVersionProblem(node.description))
+        continue;
+      this.#seen(nodeId, nowMs).description = description;
+      this.#changed.add(nodeId);
+      hasChanged = true;
+    }
     for (const nodeId of digest.departed) {
       this.#seen(nodeId, nowMs).departedAtMs = nowMs;
       this.#changed.add(nodeId);
@@ -200,7 +210,7 @@ export class Liveness {
       if (change !== undefined) changes.push(change);
       if (timeoutAtMs > nowMs) {
         if (seen.departedAtMs === undefined) checkAt(this.#checkAtMs(timeoutAtMs, nowMs));
-      } else if (!isUp) continue;
+      } else if (!isUp || change !== undefined) continue;
       else if (atMs <= nowMs) lost.push(heartbeatFailure(node, seen, rule, nowMs));
       else checkAt(Math.min(atMs, nowMs + (rule === 'last-node' ? periodMs : RECHECK_MS)));
     }
@@ -406,6 +416,12 @@ function evaluateNode(
   seen: Seen,
   at: { timeoutAtMs: number; periodMs: number; nowMs: number },
 ): NodeChange | undefined {
+  // This also covers a node whose session a manager of the previous release has accepted.
+  const problem = nodeVersionProblem(seen.description);
+  if (problem !== undefined) {
+    const change = { ...down(node, 'too-old', problem), description: seen.description };
+    return sameValue(change.status, node.status) ? undefined : change;
+  }
   if (seen.departedAtMs !== undefined) {
     return isDown(node) ? undefined : down(node, 'left', 'the node shut down gracefully');
   }
@@ -440,7 +456,11 @@ function heartbeatFailure(node: Node, seen: Seen, rule: DeadlineRule, nowMs: num
   return down(node, rule, `heartbeat failure for node ${name}: no heartbeat for ${silentMs} ms`);
 }
 
-function down(node: Node, downRule: DeadlineRule | 'left', message: string): NodeChange {
+function down(
+  node: Node,
+  downRule: DeadlineRule | 'left' | 'too-old',
+  message: string,
+): NodeChange {
   const status = { state: NodeState.DOWN, message, address: node.status?.address ?? '', downRule };
   return { nodeId: node.id, status, description: undefined };
 }

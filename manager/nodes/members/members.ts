@@ -12,6 +12,8 @@ import type { Log } from '../../../shared/log.ts';
 import { CURRENT_FORMAT } from '../../../shared/migrations/format.ts';
 import type { Random } from '../../../shared/random.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
+import { tooOldText, UPGRADE_NODE } from '../../../shared/upgrade-path.ts';
+import { RETIRED_FEATURES } from '../../../shared/version-gates/retired.ts';
 import { shoalVersionOf, supports } from '../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { FORMAT_FEATURE, unsupportedFeatureInUse } from '../../model/version-gates.ts';
@@ -56,6 +58,12 @@ export class Members {
     const node = store.get('node', nodeId);
     if (node?.spec?.role !== NodeRole.MANAGER) {
       const why = `node ${nodeId} is not a manager: promote it first`;
+      throw new ShoalError('failed-precondition', why);
+    }
+    // The node's description can still be missing. As a voter, it would cost the quorum as soon as its peers refuse it.
+    if (!RETIRED_FEATURES.every((name) => request.features.includes(name))) {
+      const { hostname = nodeId, shoalVersion } = node.description ?? {};
+      const why = `${tooOldText(`node ${hostname}`, shoalVersion)}: ${UPGRADE_NODE}`;
       throw new ShoalError('failed-precondition', why);
     }
     // A migration can be in the log without being applied yet. An empty write waits for it, and the leader proposes no

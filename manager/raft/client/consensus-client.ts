@@ -216,6 +216,11 @@ export class ConsensusClient implements Consensus {
     this.#send({ kind: 'set-kek', kek });
   }
 
+  /** Sets the messages, by node id, with which peers are refused unless their hello names their version of Shoal. */
+  refuseUnversioned(refusals: Readonly<Record<string, string>>): void {
+    this.#send({ kind: 'refuse-unversioned', refusals });
+  }
+
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;

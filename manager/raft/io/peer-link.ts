@@ -7,6 +7,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { IdentitySource } from '../../../shared/pki/identity.ts';
 import { peerRefusal } from '../../../shared/pki/roles.ts';
 import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
+import { SHOAL_VERSION } from '../../../shared/version.ts';
 import type { RaftId } from '../core/types.ts';
 import {
   encodeFrames,
@@ -251,7 +252,7 @@ export type Connection = {
   onFrame: (frame: Frame) => void;
 };
 
-/** Connects to a member, verifies its certificate and sends `hello` with the cluster id filled in. */
+/** Connects to a member, verifies its certificate and sends `hello` with the cluster id and the version of Shoal filled in. */
 export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: Hello): Connection {
   const identity = ports.identity.current();
   const { clusterId } = identity.holder;
@@ -281,7 +282,12 @@ export function connectTo(ports: Pick<LinkPorts, 'identity' | 'member'>, hello: 
   );
   socket.on('secureConnect', () => {
     socket.write(
-      encodeFrames([{ kind: FRAME.hello, payload: encodeHello({ ...hello, clusterId }) }]),
+      encodeFrames([
+        {
+          kind: FRAME.hello,
+          payload: encodeHello({ ...hello, clusterId, shoalVersion: SHOAL_VERSION }),
+        },
+      ]),
     );
   });
   socket.on('data', (chunk: Uint8Array) => {

@@ -18,6 +18,7 @@ import {
 } from '../node/frames.ts';
 import type { SnapshotSink, TransportEvents } from '../node/ports.ts';
 import { ALPN } from './peer-link.ts';
+import type { PeerVersions } from './peer-versions.ts';
 
 /** Timeout for the TLS handshake and again for the hello, so that silent clients cannot use up all connections. */
 const HELLO_TIMEOUT_MS = 5_000;
@@ -32,6 +33,7 @@ export type ServerPorts = Readonly<{
   events: TransportEvents;
   /** Returns the node id of the known peer that has the Raft id `id`, or undefined if there is no such peer. */
   nodeIdOf: (id: string) => string | undefined;
+  versions: PeerVersions;
   /** Called when a manager of this cluster announces its Raft address. */
   introduced: (id: RaftId, nodeId: string, address: string) => void;
   /** Called when a member replies to an append or heartbeat. */
@@ -137,6 +139,7 @@ class Incoming {
   readonly #identity: TlsIdentity;
   readonly #reader = new FrameReader();
   #hello: Hello | undefined;
+  #nodeId = '';
   #reads = 0;
   #snapshot: { message: SnapshotRequest; sink: SnapshotSink } | undefined;
   constructor(socket: TLSSocket, ports: ServerPorts, identity: TlsIdentity) {
@@ -182,6 +185,9 @@ class Incoming {
       // notifies it promptly.
       this.#answer(FRAME.removed);
       this.#socket.end();
+    } else if (this.#ports.versions.refusalOf(this.#nodeId) !== undefined) {
+      // The peer connects again, and then gets the reason.
+      this.#socket.destroy();
     } else if (kind === FRAME.ping) {
       this.#answer(FRAME.pong);
     } else if (kind === FRAME.removed) {
@@ -208,9 +214,13 @@ class Incoming {
   #handleHello(kind: number, payload: Uint8Array): void {
     if (kind !== FRAME.hello) throw unexpected(kind);
     const hello = decodeHello(payload);
-    const refusal = this.#refusalOf(hello);
+    const nodeId = holderOf(this.#socket.getPeerCertificate().subject)?.nodeId;
+    this.#nodeId = nodeId ?? '';
+    const mismatch = this.#refusalOf(hello);
+    const refusal = mismatch ?? this.#ports.versions.greeted(this.#nodeId, hello.shoalVersion);
     if (refusal !== undefined) {
-      this.#ports.log.warn('rejected Raft peer connection', { peer: hello.from, refusal });
+      if (mismatch !== undefined)
+        this.#ports.log.warn('rejected Raft peer connection', { peer: hello.from, refusal });
       this.#answer(FRAME.refused, new TextEncoder().encode(refusal));
       this.#socket.end();
       return;
@@ -219,7 +229,6 @@ class Incoming {
     this.#reader.allow(MAX_FRAME_BYTES);
     this.#socket.setTimeout(SILENCE_TIMEOUT_MS);
     this.#answer(FRAME.welcome);
-    const nodeId = holderOf(this.#socket.getPeerCertificate().subject)?.nodeId;
     if (nodeId === undefined || hello.address === undefined) return;
     this.#ports.introduced(hello.from as RaftId, nodeId, hello.address);
   }

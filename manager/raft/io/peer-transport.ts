@@ -20,6 +20,7 @@ import {
 import type { PeerTransport, TransportEvents } from '../node/ports.ts';
 import { connectTo, PeerLink } from './peer-link.ts';
 import { PeerServer } from './peer-server.ts';
+import { PeerVersions } from './peer-versions.ts';
 
 /** Keepalive interval. It is well below the peer's idle timeout. */
 const TICK_MS = 3_000;
@@ -51,6 +52,7 @@ const MAX_INTRODUCED = 16;
 export class TlsPeerTransport implements PeerTransport {
   readonly #options: PeerTransportOptions;
   readonly #server: PeerServer;
+  readonly #versions: PeerVersions;
   readonly #droppedRoots: DroppedRoots;
   readonly #links = new Map<RaftId, PeerLink>();
   readonly #lingerTimers = new Map<RaftId, NodeJS.Timeout>();
@@ -78,6 +80,7 @@ export class TlsPeerTransport implements PeerTransport {
     this.#options = options;
     this.#hints = new Map(Object.entries(options.movedPeers ?? {}));
     this.#server = new PeerServer(options.identity, options.log);
+    this.#versions = new PeerVersions(options.log);
     this.#droppedRoots = new DroppedRoots(options.identity, () => this.#partFromDropped());
   }
 
@@ -96,6 +99,7 @@ export class TlsPeerTransport implements PeerTransport {
       identity,
       log,
       events,
+      versions: this.#versions,
       nodeIdOf: (id) => this.#peers.get(id as RaftId)?.nodeId,
       introduced: (id, nodeId, address) => {
         this.#introduce(id, nodeId, address);
@@ -111,7 +115,7 @@ export class TlsPeerTransport implements PeerTransport {
 
   send(message: Message): void {
     const link = this.#links.get(message.to);
-    if (link === undefined) {
+    if (link === undefined || this.#versions.refusalOf(link.member.nodeId) !== undefined) {
       this.#defer(() => this.#events?.unreachable(message.to));
       return;
     }
@@ -172,6 +176,10 @@ export class TlsPeerTransport implements PeerTransport {
       this.#introduced.delete(oldest);
     }
     this.#connectAll();
+  }
+
+  refuseUnversioned(refusals: Readonly<Record<string, string>>): void {
+    this.#versions.refuseUnversioned(refusals);
   }
 
   notifyRemoved(id: RaftId): void {

@@ -128,6 +128,8 @@ export type Hello = Readonly<{
   channel: 'messages' | 'snapshot';
   /** The sender's own listen address, in case the receiver does not have it yet. */
   address?: string;
+  /** The sender's version of Shoal. Releases up to 0.7.0 omit it. */
+  shoalVersion?: string;
 }>;
 export type Refusal = 'wrong-cluster' | 'wrong-member' | 'wrong-node' | 'removed' | 'bad-hello';
 
@@ -139,7 +141,7 @@ export function decodeHello(payload: Uint8Array): Hello {
   const value: unknown = parseJson(payload);
   if (typeof value === 'object' && value !== null && 'version' in value && value.version === 1) {
     const hello = value as Record<string, unknown>;
-    const { clusterId, from, to, channel, address } = hello;
+    const { clusterId, from, to, channel, address, shoalVersion } = hello;
     if (
       typeof clusterId === 'string' &&
       typeof from === 'string' &&
@@ -147,7 +149,8 @@ export function decodeHello(payload: Uint8Array): Hello {
       (channel === 'messages' || channel === 'snapshot')
     ) {
       const known = typeof address === 'string' && isAddress(address) ? { address } : {};
-      return { version: 1, clusterId, from, to, channel, ...known };
+      const versioned = typeof shoalVersion === 'string' ? { shoalVersion } : {};
+      return { version: 1, clusterId, from, to, channel, ...known, ...versioned };
     }
   }
   throw malformed('invalid hello message');

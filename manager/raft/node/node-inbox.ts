@@ -6,12 +6,13 @@ import type { NodeAdmin } from './node-admin.ts';
 import type { NodeApplying } from './node-applying.ts';
 import type { NodeProposals } from './node-proposals.ts';
 import type { NodeSnapshots } from './node-snapshots.ts';
-import type { NodeStorage } from './ports.ts';
+import type { NodeStorage, PeerTransport } from './ports.ts';
 import { type FromNode, type ToNode, unpack } from './protocol.ts';
 
 export type InboxPorts = Readonly<{
   raft: RaftCore;
   storage: NodeStorage;
+  transport: Pick<PeerTransport, 'refuseUnversioned'>;
   proposals: NodeProposals;
   admin: NodeAdmin;
   snapshots: NodeSnapshots;
@@ -79,6 +80,9 @@ export class NodeInbox {
         break;
       case 'set-kek':
         if (storage.setKek(message.kek)) snapshots.replaceAll();
+        break;
+      case 'refuse-unversioned':
+        this.#ports.transport.refuseUnversioned(message.refusals);
         break;
       case 'close':
         this.#ports.close();

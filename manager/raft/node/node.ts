@@ -165,6 +165,7 @@ export class RaftNode {
     this.#inbox = new NodeInbox({
       raft: this.#raft,
       storage,
+      transport: ports.transport,
       proposals: this.#proposals,
       admin: this.#admin,
       snapshots: this.#snapshots,

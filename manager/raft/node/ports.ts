@@ -58,6 +58,8 @@ export interface PeerTransport {
   setPeers(peers: ReadonlyMap<RaftId, RaftMember>): void;
   /** Notifies a member of its removal, if it is reachable. */
   notifyRemoved(id: RaftId): void;
+  /** Sets the messages, by node id, with which peers are refused unless their hello names their version of Shoal. */
+  refuseUnversioned(refusals: Readonly<Record<string, string>>): void;
   close(): Promise<void>;
 }
 

@@ -31,6 +31,7 @@ export type ToNode =
   | Readonly<{ kind: 'compaction'; policy: CompactionPolicy }>
   /** Sets the log's key encryption key. Undefined selects a key stored next to the log. */
   | Readonly<{ kind: 'set-kek'; kek: Uint8Array | undefined }>
+  | Readonly<{ kind: 'refuse-unversioned'; refusals: Readonly<Record<string, string>> }>
   | Readonly<{ kind: 'close' }>;
 
 export type PlainError = Readonly<{

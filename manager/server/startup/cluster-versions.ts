@@ -30,15 +30,7 @@ export async function* clusterVersions(
   const onAbort = () => wake();
   signal.addEventListener('abort', onAbort, { once: true });
   try {
-    while (!signal.aborted) {
-      try {
-        await consensus.readBarrier(signal);
-        break;
-      } catch (error) {
-        if (signal.aborted || !isShoalError(error)) throw error;
-        await sleep(clock, RETRY_MS, signal);
-      }
-    }
+    await catchUp({ consensus, clock }, signal);
     while (!signal.aborted) {
       const cluster = store.cluster();
       if (cluster !== undefined && cluster !== last) {
@@ -53,5 +45,21 @@ export async function* clusterVersions(
   } finally {
     unsubscribe();
     signal.removeEventListener('abort', onAbort);
+  }
+}
+
+/** Waits until this replica has caught up with a leader. */
+export async function catchUp(
+  { consensus, clock }: Omit<ClusterVersionsDeps, 'store'>,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      await consensus.readBarrier(signal);
+      return;
+    } catch (error) {
+      if (signal.aborted || !isShoalError(error)) throw error;
+      await sleep(clock, RETRY_MS, signal);
+    }
   }
 }

@@ -20,6 +20,7 @@ import { followCertificate } from './io/follow-certificate.ts';
 import { beginForcedRecovery, finishForcedRecovery } from './io/forced-recovery.ts';
 import { prepareRaftStart } from './io/raft-start.ts';
 import { LogLock } from './log-lock.ts';
+import { refuseOldManagers } from './old-managers.ts';
 
 /**
  * Time for which a removed member keeps responding to Raft messages. The leader that removed the member can fail before
@@ -101,10 +102,11 @@ export async function openReplica(
         .catch((error) => log.warn('starting without a Raft leader', { error: messageOf(error) }));
       await finishForcedRecovery({ store, writer, consensus, clock }, start, stop.signal);
     },
-    /** Applies the cluster's compaction and autolock settings until the signal aborts. */
+    /** Applies the cluster's compaction and autolock settings, and refuses managers that are too old, until the signal aborts. */
     followSettings: (signal: AbortSignal) =>
       Promise.all([
         followCompaction({ store, consensus, clock }, consensus, signal),
+        refuseOldManagers({ store, consensus, clock }, consensus, signal),
         logLock.run(signal),
       ]),
     async lingerIfRemoved(): Promise<void> {

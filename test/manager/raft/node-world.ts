@@ -124,6 +124,7 @@ export class Links implements PeerTransport {
   constructor(events: string[]) {
     this.#events = events;
   }
+  readonly refuseUnversioned = () => undefined;
   start(_self: RaftId, events: TransportEvents): void {
     this.events = events;
   }

@@ -247,6 +247,7 @@ export class Manager {
       setPeers: (given) => {
         peers = given;
       },
+      refuseUnversioned: () => undefined,
       notifyRemoved: () => undefined,
       close: () => Promise.resolve(),
     };

@@ -43,7 +43,7 @@ import type { World } from './world/world.ts';
 import { publicAddressOf } from './world/zone.ts';
 
 export const STACK = 'shop';
-export const NEW_VERSION = '0.4.0';
+export const NEW_VERSION = '99.0.0';
 export const BATCH_SIZE = 2;
 export const PLAN_TIMEOUT_MS = 20_000;
 

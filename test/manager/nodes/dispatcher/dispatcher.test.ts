@@ -492,6 +492,26 @@ test('a node cannot connect while it lacks a feature that is in use and that all
   }
 });
 
+test('a node that is too old is refused, and is reported to the leader without a session', async (t) => {
+  const { dispatcher, clock, digests } = await setUp();
+  const old = new FakeAgent(dispatcher, 'n1');
+  old.hello({ shoalVersion: '0.0.1' });
+  await clock.advance(2_000);
+  t.true(isShoalError(old.end, 'failed-precondition'));
+  t.regex(
+    messageOf(old.end),
+    /^node h runs Shoal 0\.0\.1, but this cluster requires .*: on that node/,
+  );
+  t.deepEqual(
+    digests.flatMap(({ sessions }) => sessions),
+    [],
+  );
+  t.deepEqual(
+    digests.flatMap(({ refused }) => Object.keys(refused?.descriptions ?? {})),
+    ['n1'],
+  );
+});
+
 test('a session without heartbeats is closed some time after its node is down', async (t) => {
   const { connect, clock } = await setUp();
   const agent = await connect();

@@ -1,4 +1,5 @@
 import test from 'ava';
+import { changedNodes } from '../../../../manager/nodes/dispatcher/changed-nodes.ts';
 import { Liveness } from '../../../../manager/nodes/dispatcher/liveness.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../../manager/store/tables.ts';
@@ -325,6 +326,33 @@ test('a node description is written only when it changes', (t) => {
   session.description = { ...same, engineVersion: '99' };
   t.true(liveness.digest(told, store, 500));
   t.is(liveness.decide(store, TIMING, 500).changes[0]?.description?.engineVersion, '99');
+});
+
+test('a node that is too old is down for that reason, until it connects with a newer version', (t) => {
+  const store = storeOf({ n1: NodeState.UNKNOWN });
+  const liveness = new Liveness();
+  const current = store.get('node', 'n1')?.description;
+  if (current === undefined) throw new Error('no description');
+  const old = { ...current, shoalVersion: '0.0.1' };
+  const decide = (told: LivenessDigest, atMs: number) => {
+    liveness.digest(told, store, atMs);
+    const { changes } = liveness.decide(store, TIMING, atMs);
+    applyDirect(
+      store,
+      changedNodes(store, changes).map((node) => updateAction('node', node)),
+    );
+    return changes.map(({ status }) => status.downRule ?? 'ready');
+  };
+  const refusal = { ...digest('m1', {}), refused: { descriptions: { n1: old } } };
+  const session = (description: typeof current) => {
+    const told = digest('m1', { n1: 0 });
+    return { ...told, sessions: told.sessions.map((one) => ({ ...one, description })) };
+  };
+  t.deepEqual(decide(refusal, 0), ['too-old']);
+  t.is(store.get('node', 'n1')?.description?.shoalVersion, '0.0.1');
+  t.deepEqual(decide(session(old), 60_000), [], 'another manager has accepted its session');
+  t.deepEqual(decide(session(current), 61_000), ['ready']);
+  t.deepEqual(decide(refusal, 61_100), [], 'a refusal arrives late');
 });
 
 test('digest() reports a change only when it can affect a decision', (t) => {

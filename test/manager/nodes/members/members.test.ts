@@ -69,6 +69,16 @@ const request = (nodeId: string) => ({
   raftAddress: `${nodeId}:7946`,
 });
 
+test('a manager that is too old cannot join, even before it has reported its version', async (t) => {
+  const the = await setUp(['m1']);
+  const node = nodeFixture({ id: 'm2', spec: { role: NodeRole.MANAGER }, description: undefined });
+  await the.writer.write([createAction('node', node)]);
+  await t.throwsAsync(the.members.join({ ...request('m2'), features: FEATURES.slice(1) }), {
+    message: /^node m2 runs an older version of Shoal, but this cluster requires/,
+  });
+  t.deepEqual(the.done, []);
+});
+
 test('a joining manager gets a new Raft identity and the list of members', async (t) => {
   const the = await setUp(['m1', 'm2']);
   const node = nodeFixture({ id: 'm3', spec: { role: NodeRole.MANAGER } });

@@ -1,4 +1,5 @@
 // Scripted plans in the simulated cluster of test/sim/operations.
+
 import test from 'ava';
 import { abandonActions } from '../../../../manager/operations/maintenance/actions.ts';
 import { checksOf } from '../../../../manager/operations/maintenance/checks.ts';
@@ -13,6 +14,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, isOpen } from '../../../../shared/maintenance/plan.ts';
+import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import {
   Client,
   type MaintenanceRequest,
@@ -77,7 +79,7 @@ test('an upgrade skips and lists the nodes that are down, refuse it or run a new
   host(1).die();
   host(2).refusals = { upgrade: 'refused by a setting' };
   await host(2).refresh();
-  host(3).describe({ shoalVersion: '1.0.0' });
+  host(3).describe({ shoalVersion: '100.0.0' });
   await world.run(5_000);
   await client.startPlan('upgrade');
   await rest();
@@ -86,7 +88,7 @@ test('an upgrade skips and lists the nodes that are down, refuse it or run a new
     'done',
     'skipped: the node is down',
     'skipped: refused by a setting',
-    'skipped: the node runs the newer 1.0.0',
+    'skipped: the node runs the newer 100.0.0',
     'done',
   ]);
   t.deepEqual(host(2).installs, []);
@@ -311,7 +313,7 @@ test('invalid requests are rejected and store nothing', async (t) => {
     [{ action: 'start', spec: { kind: 'reboot', timeoutMs: 1 } }, /between 5s and 24h/],
     [{ action: 'start', spec: { kind: 'reboot', nodeIds: ['nowhere'] } }, /not found/],
     [{ action: 'start', spec: { ...upgrade, version: 'latest' } }, /invalid version/],
-    [{ action: 'start', spec: { ...upgrade, version: '0.3.0' } }, /no node needs the upgrade/],
+    [{ action: 'start', spec: { ...upgrade, version: SHOAL_VERSION } }, /no node needs the upgrade/],
     [{ action: 'start', spec: { ...upgrade, version: '0.2.9' } }, /runs the newer 0\.3\.0/],
     [{ action: 'start', spec: { ...upgrade, packages: { amd64: '../x' } } }, /needs the SHA-256/],
     [{ action: 'start', spec: { ...upgrade, packages: { arm64: 'a'.repeat(64) } } }, /no package for amd64/],

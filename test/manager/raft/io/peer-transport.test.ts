@@ -598,6 +598,22 @@ test('a connection addressed to a different member is rejected', async (t) => {
   t.is(await hello(a.identity.current(), b, a.id), 'welcome');
 });
 
+test('a peer that the store lists as too old is refused, unless its hello names a newer version', async (t) => {
+  const [a, b] = [await end(t.context), await end(t.context)];
+  b.transport.refuseUnversioned({ [a.member.nodeId]: 'upgrade it' });
+  b.transport.setPeers(new Map([[a.id, a.member]]));
+  b.transport.start(b.id, b.ear);
+  t.is(await hello(a.identity.current(), b, a.id), 'upgrade it');
+  tell(b, a, 1);
+  await until('the message to be dropped', () => b.ear.unreachables.includes(a.id));
+  a.transport.setPeers(new Map([[b.id, b.member]]));
+  a.transport.start(a.id, a.ear);
+  await until('the link', () => a.ear.reachables.includes(b.id));
+  tell(a, b, 2);
+  await until('the message', () => b.ear.messages.length > 0);
+  t.deepEqual(commits(b.ear), [2]);
+});
+
 /** Sends a hello that claims to come from `from`, and returns the response. */
 function hello(identity: TlsIdentity, to: End, from: RaftId): Promise<string> {
   return new Promise((resolve, reject) => {

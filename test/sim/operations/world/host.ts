@@ -9,6 +9,7 @@ import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenanc
 import { MeshReport, type Node, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { Disk } from './disk.ts';
 import type { Environment } from './environment.ts';
@@ -16,7 +17,6 @@ import { rootDigest } from './outside.ts';
 import { storageOf } from './storage.ts';
 import { Tasks } from './tasks.ts';
 
-const FIRST_VERSION = '0.3.0';
 /** Only some proxies start this slowly, because the wait for them would hide a plan that omits its other waits. */
 const SLOW_PROXY_START_MS = 4_000;
 const RETRY_MS = 200;
@@ -82,7 +82,7 @@ export class Host implements MaintainedHost {
       plugins: ['Network/overlay', 'Volume/local', 'Log/json-file'],
       dataPathAddress: `192.0.2.${Number(id.slice(1)) + 1}`,
       imagePort: 2378,
-      shoalVersion: FIRST_VERSION,
+      shoalVersion: SHOAL_VERSION,
       features: [...FEATURES],
       networkFeatures: ['encrypted'],
       storage: storageOf(id),
