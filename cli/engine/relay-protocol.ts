@@ -5,6 +5,8 @@ import {
   type DaemonIdentity,
   identityHeaders,
   identityIn,
+  VERSION_HEADER,
+  versionIn,
 } from '../../shared/docker/api/identity.ts';
 import { parseJson } from '../../shared/json/fields.ts';
 
@@ -23,10 +25,13 @@ export type Greeting = Readonly<{
   swarmState: string;
   /** Undefined for a daemon before version 0.4.0. */
   identity: DaemonIdentity | undefined;
+  /** The daemon's version of Shoal. Releases up to 0.7.0 omit it. */
+  version?: string;
 }>;
 
-export function markerLine({ swarmState, identity }: Greeting): string {
-  const before = identity && `\nshoal-identity ${JSON.stringify(identityHeaders(identity))}`;
+export function markerLine({ swarmState, identity, version }: Greeting): string {
+  const headers = identity && { ...identityHeaders(identity), [VERSION_HEADER]: version };
+  const before = headers && `\nshoal-identity ${JSON.stringify(headers)}`;
   return `${before ?? ''}\nshoal-relay 1 ${swarmState}\n`;
 }
 
@@ -37,6 +42,7 @@ export function findMarker(
   const found = MARKER.exec(output);
   if (found === null) return undefined;
   const [line, headers = '', swarmState = ''] = found;
-  const identity = identityIn(Object(parseJson(headers)));
-  return { greeting: { swarmState, identity }, end: found.index + line.length };
+  const fields = Object(parseJson(headers));
+  const greeting = { swarmState, identity: identityIn(fields), ...versionIn(fields) };
+  return { greeting, end: found.index + line.length };
 }

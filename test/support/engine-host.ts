@@ -143,6 +143,7 @@ import { processMetrics } from '../../shared/metrics/io/process-metrics.ts';
 import { NO_PROXIES } from '../../shared/model/network/http-proxy.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
+import { SHOAL_VERSION } from '../../shared/version.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { containerConfig } from './container-config.ts';
 import { fakeSpace, HEALTHY_DISK } from './disk.ts';
@@ -195,7 +196,7 @@ const FACTS: HostFacts = {
   forwardsIpv4: true,
   containerdVersion: '1.7.0',
   ociRuntime: { name: 'crun', version: '1.8.1' },
-  shoalVersion: '0.2.0',
+  shoalVersion: SHOAL_VERSION,
   warnings: [],
 };
 

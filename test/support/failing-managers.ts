@@ -3,7 +3,9 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { VERSION_HEADER } from '../../shared/docker/api/identity.ts';
 import { sendRequest } from '../../shared/io/http-request.ts';
+import { SHOAL_VERSION } from '../../shared/version.ts';
 import type { EngineHost } from './engine-host.ts';
 
 /**
@@ -73,7 +75,13 @@ export class FailingManagers {
     const { method = '', url = '', headers } = request;
     const fault = this.#fault;
     const reply = (status: number, body: string | Buffer, type = 'application/json') =>
-      void response.writeHead(status, { swarm: 'active/manager', 'content-type': type }).end(body);
+      void response
+        .writeHead(status, {
+          swarm: 'active/manager',
+          [VERSION_HEADER]: SHOAL_VERSION,
+          'content-type': type,
+        })
+        .end(body);
     const refuse = (status: number, message: string) => reply(status, JSON.stringify({ message }));
     if (server === this.#broken && fault === 'silent-manager') return;
     if (url === '/_ping') return reply(200, 'OK');

@@ -4,6 +4,7 @@ import { OtherClusterError } from '../cluster-tie.ts';
 import { isRemoteAddress, parseAddress } from './address.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
 import type { ContextGuard } from './context-guard.ts';
+import { recordGreeting } from './daemon-version.ts';
 import { DirectConnection, type TlsSettings } from './direct-connection.ts';
 
 /** The daemons that a command can use, in the order in which they are tried. */
@@ -223,7 +224,9 @@ export class Connector {
       startRelay(url, address, connectTimeoutSeconds, this.destination.isUnattended),
       import('./ssh-connection.ts'),
     ]);
-    return new SshConnection(url, relay);
+    const connection = new SshConnection(url, relay);
+    recordGreeting(connection, relay.greeting);
+    return connection;
   }
 }
 

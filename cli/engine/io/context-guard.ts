@@ -11,6 +11,7 @@ import {
 } from '../cluster-tie.ts';
 import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
 import type { Context } from './contexts.ts';
+import { recordGreeting } from './daemon-version.ts';
 import type { Contact } from './learn-cluster.ts';
 import { query } from './ping.ts';
 
@@ -49,12 +50,14 @@ export class ContextGuard {
 
   /** Returns the daemon's `Swarm` header. Throws OtherClusterError if the daemon is in another cluster. */
   async check(url: string, connection: Connection): Promise<string> {
-    const { swarmState, identity } = await connection.ping().catch((cause: unknown) => {
+    const greeting = await connection.ping().catch((cause: unknown) => {
       if (cause instanceof NoDaemonError) throw cause;
       connection.close();
       const message = `cannot connect to the daemon at ${url}: ${messageOf(cause)}`;
       throw new NoDaemonError(message, { cause });
     });
+    recordGreeting(connection, greeting);
+    const { swarmState, identity } = greeting;
     if (identity === undefined) this.#unenforced.add(connection);
     if (swarmState === 'active/manager') this.#activeManagers.add(url);
     this.#verify(url, connection, identity ?? (await this.#identityOfOlder(url, connection)));

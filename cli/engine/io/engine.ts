@@ -9,7 +9,11 @@ import {
   unchecked,
 } from '../../../shared/checked.ts';
 import type { StringMap } from '../../../shared/docker/api/common.ts';
-import { CLUSTER_HEADER, MISDIRECTED } from '../../../shared/docker/api/identity.ts';
+import {
+  CLUSTER_HEADER,
+  MISDIRECTED,
+  VERSION_HEADER,
+} from '../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import {
   type HttpRequest,
@@ -21,6 +25,7 @@ import { systemClock } from '../../../shared/io/system.ts';
 import { exactInteger, parseExactJson } from '../../../shared/json/integers.ts';
 import type { ReasonJson } from '../../../shared/reasons/encoding.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
+import { SHOAL_VERSION } from '../../../shared/version.ts';
 import { type ClusterTie, OtherClusterError } from '../cluster-tie.ts';
 import { imageOfCall } from '../registry-login.ts';
 import {
@@ -30,6 +35,7 @@ import {
   NoDaemonError,
 } from './connection.ts';
 import { Connector } from './connector.ts';
+import { checkBeforeWrite, checkResponse } from './daemon-version.ts';
 import { untilSilent } from './liveness.ts';
 
 /**
@@ -404,6 +410,8 @@ export class Engine {
         throw this.#refused(error, url);
       });
     }
+    const isShoal = this.#api === API;
+    if (isShoal && method !== 'GET' && method !== 'HEAD') await checkBeforeWrite(url, connection);
     const [silent, ended] = [new AbortController(), new AbortController()];
     void untilSilent(connection, maxMisses, systemClock, ended.signal).then((isSilent) => {
       if (!isSilent) return;
@@ -414,13 +422,18 @@ export class Engine {
       connection.close();
     });
     const cancel = AbortSignal.any([silent.signal, ...(this.#signal ? [this.#signal] : [])]);
+    let response: HttpResponse;
     try {
-      const response = await sendRequest({
+      response = await sendRequest({
         ...connection.route,
         method,
         path: `${connection.pathPrefix ?? ''}${this.#api}${path}`,
         ...request,
-        headers: { ...request.headers, ...this.#headersOf(connection) },
+        headers: {
+          ...request.headers,
+          ...this.#headersOf(connection),
+          ...(isShoal && { [VERSION_HEADER]: SHOAL_VERSION }),
+        },
         signal: request.signal ? AbortSignal.any([cancel, request.signal]) : cancel,
       });
       const { upgraded, body } = response;
@@ -436,12 +449,13 @@ export class Engine {
       (upgraded ?? body.socket).setKeepAlive?.(true, KEEPALIVE_MS);
       if (upgraded !== undefined) ended.abort();
       else reportLoss(body, url, cancel, () => ended.abort());
-      return { ...response, connection };
     } catch (error) {
       ended.abort();
       if (error instanceof OtherClusterError) throw this.#refused(error, url);
       throw this.#explain(error, connection, url);
     }
+    if (isShoal) await checkResponse(url, connection, { method, path }, response);
+    return { ...response, connection };
   }
 
   #headersOf(connection: Connection): Readonly<Record<string, string>> {

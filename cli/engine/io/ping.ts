@@ -1,5 +1,11 @@
-import { IDENTIFY_HEADER, identityIn } from '../../../shared/docker/api/identity.ts';
+import {
+  IDENTIFY_HEADER,
+  identityIn,
+  VERSION_HEADER,
+  versionIn,
+} from '../../../shared/docker/api/identity.ts';
 import { fetchText, type HttpRoute, sendRequest } from '../../../shared/io/http-request.ts';
+import { SHOAL_VERSION } from '../../../shared/version.ts';
 import type { Greeting } from '../relay-protocol.ts';
 import { type Connection, PROBE_TIMEOUT_MS } from './connection.ts';
 
@@ -13,10 +19,14 @@ export async function pingDaemon(
 ): Promise<Greeting> {
   const timeouts = { responseMs: PROBE_TIMEOUT_MS, idleMs: PROBE_TIMEOUT_MS };
   const path = `${pathPrefix}/_ping`;
-  const sent = { ...own, [IDENTIFY_HEADER]: '1' };
+  const sent = { ...own, [IDENTIFY_HEADER]: '1', [VERSION_HEADER]: SHOAL_VERSION };
   const { headers, body } = await sendRequest({ ...route, path, headers: sent, timeouts, signal });
   body.resume();
-  return { swarmState: String(headers.swarm ?? ''), identity: identityIn(headers) };
+  return {
+    swarmState: String(headers.swarm ?? ''),
+    identity: identityIn(headers),
+    ...versionIn(headers),
+  };
 }
 
 /** Sends a GET request over a connection that no command uses yet. */

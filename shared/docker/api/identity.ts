@@ -6,6 +6,8 @@ export const CLUSTER_HEADER = 'shoal-cluster';
 export const IDENTIFY_HEADER = 'shoal-identify';
 /** The `Swarm` header, in the response to such a request, of a manager that does not follow a leader. */
 export const DETACHED_MANAGER = 'active/detached';
+/** In a request, the version of Shoal's client. In the response to such a request, the version of the daemon. */
+export const VERSION_HEADER = 'shoal-version';
 const NODE_HEADER = 'shoal-node';
 const MANAGERS_HEADER = 'shoal-managers';
 /** The status of the response to a request for another cluster. Such a request has no effect. */
@@ -43,4 +45,9 @@ export function identityIn(headers: Readonly<Record<string, unknown>>): DaemonId
       .split(',')
       .filter(Boolean),
   };
+}
+
+export function versionIn(headers: Readonly<Record<string, unknown>>): { version?: string } {
+  const version = headers[VERSION_HEADER];
+  return typeof version === 'string' ? { version } : {};
 }

@@ -14,6 +14,7 @@ import type { TcpHost } from '../../../settings/tcp-host.ts';
 import { revalidate } from '../../access/revalidate.ts';
 import { type Duplex, errorResponse, json, RAW_STREAM, type Reply } from '../../http/http.ts';
 import type { Http2Handler } from '../../http/io/http2.ts';
+import { withVersionCheck } from '../client-version.ts';
 import type { Client, Identify } from '../clients.ts';
 import type { Dispatch, RawRequest } from '../dispatch.ts';
 import { usesHosts } from '../permissions.ts';
@@ -110,7 +111,7 @@ export class EngineServer {
   readonly #extra = new WeakSet<PacedConnection>();
 
   constructor(dispatch: Dispatch, options: EngineServerOptions) {
-    this.#dispatch = dispatch;
+    this.#dispatch = withVersionCheck(dispatch);
     this.#options = options;
     this.#maxConnections = options.maxConnections ?? MAX_CONNECTIONS;
     this.#bufferBudget = new BufferBudget(options.mostHeldBytes ?? MAX_BUFFERED_BYTES);
