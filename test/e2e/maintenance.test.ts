@@ -4,15 +4,11 @@ import test from 'ava';
 import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
 import { http } from '../support/engine-http.ts';
-import { releasedVersion } from '../support/released-version.ts';
-import { SshFixture } from '../support/sshd.ts';
 import { type Host, TestCluster, until } from './support/cluster.ts';
 import { LoadedSite } from './support/loaded-site.ts';
 import { PackagedHosts } from './support/packaged-hosts.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
-/** Created by test/support/released-version.sh. */
-const RELEASED = releasedVersion('2ad154a9');
 const NEXT_VERSION = '99.0.0';
 const WORKERS = ['h4', 'h5'];
 
@@ -22,7 +18,7 @@ const site = new LoadedSite(cluster, hosts);
 const shoal = (args: readonly string[], env = {}) => hosts.shoal(['cluster', ...args], env);
 
 test.before(async () => {
-  await hosts.up(5, 3, RELEASED, '0.2.0');
+  await hosts.up(5, 3, ROOT, SHOAL_VERSION);
   await site.deploy();
 });
 test.after.always(() => hosts.down());
@@ -34,7 +30,7 @@ async function versions(): Promise<string[]> {
   const nodes = (body as MaintenanceJson).Nodes.toSorted((a, b) =>
     a.Hostname.localeCompare(b.Hostname),
   );
-  return nodes.map(({ Version, FollowsPlans }) => (FollowsPlans ? Version : 'old'));
+  return nodes.map(({ Version }) => Version);
 }
 
 /** Returns the followers and then the leader. */
@@ -45,36 +41,11 @@ async function managerOrder(): Promise<string[]> {
 
 const backups = () => readdirSync(hosts.directory).filter((name) => name.endsWith('.backup'));
 
-test.serial('the client upgrades nodes of release 2ad154a9 over SSH', async (t) => {
-  const ssh = await SshFixture.create();
-  t.teardown(() => ssh.close());
-  for (const host of cluster.hosts)
-    await (await ssh.serveHost(cluster, host, { checkout: RELEASED })).shell(hosts.afterSshd);
-  const file = await hosts.packageOf(ROOT, SHOAL_VERSION);
-  const order = [...(await managerOrder()), ...WORKERS];
-  await site.checkUpgrade(t, async () => {
-    const DOCKER_HOST = `ssh://root@${cluster.host(1).address}`;
-    const { code, text } = await shoal(['upgrade', file], { ...ssh.env, DOCKER_HOST });
-    t.is(code, 0, text);
-    t.regex(text, /backed up \d+ objects.*upgraded 5 nodes to \S+ over SSH/s);
-  });
-  t.deepEqual(
-    hosts.takeHistory().map(({ host }) => host),
-    order,
-  );
-  t.deepEqual(await versions(), Array(5).fill(SHOAL_VERSION));
-  const spec = await cluster.api(cluster.host(1), 'GET', '/swarm');
-  t.like(spec.body, { Spec: { Dispatcher: { HeartbeatPeriod: 2e9 } } });
-  t.notRegex(spec.text, /upgrade-heartbeat/);
-  t.is(backups().length, 1);
-});
-
 test.serial(
   'an upgrade stops at a worker that fails, rolls it back, and can be resumed',
   async (t) => {
     const file = await hosts.packageOf(await hosts.checkoutWith(NEXT_VERSION), NEXT_VERSION);
     const order = [...(await managerOrder()), ...WORKERS];
-    const earlierBackups = backups().length;
     const failure = hosts.pathOf(cluster.host(4), 'fails');
     writeFileSync(failure, '');
     await site.checkUpgrade(t, async () => {
@@ -92,7 +63,7 @@ test.serial(
     });
     t.deepEqual([...new Set(hosts.takeHistory().map(({ host }) => host))], order);
     t.deepEqual(await versions(), Array(5).fill(NEXT_VERSION));
-    t.is(backups().length, earlierBackups + 1);
+    t.is(backups().length, 1);
     t.regex((await shoal(['upgrade', file])).text, /all nodes run 99\.0\.0/);
     for (const { name, socket } of cluster.hosts)
       await until(

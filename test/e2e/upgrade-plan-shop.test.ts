@@ -1,24 +1,20 @@
-// Upgrades a cluster of the newest release that runs the example shop, while visitors use every path of the shop.
+// Upgrades a cluster of the previous release that runs the example shop, while visitors use every path of the shop.
 import { resolve } from 'node:path';
 import test from 'ava';
-import type { MaintenanceJson } from '../../shared/docker/api/maintenance.ts';
-import { SHOAL_VERSION } from '../../shared/version.ts';
+import { PREVIOUS_RELEASE } from '../../shared/version.ts';
 import { type Client, deployShop, loadImages, SHOP_IMAGES } from '../examples/shop/deploy.ts';
 import { Stack } from '../examples/shop/stack.ts';
 import { Visitors } from '../examples/shop/visitors.ts';
 import { failuresText } from '../examples/shop/visits.ts';
-import { releasedVersion } from '../support/released-version.ts';
+import { PREVIOUS_COMMIT, releasedVersion } from '../support/released-version.ts';
 import { TestCluster, until } from './support/cluster.ts';
 import { disruptions } from './support/loaded-site.ts';
 import { PackagedHosts } from './support/packaged-hosts.ts';
-import { RELEASES } from './support/upgrade-plan.ts';
+import { checkMigration, maintenanceOf } from './support/upgrade-format.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const START_LIMIT_MS = 60_000;
-const { commit, version } = RELEASES.findLast(
-  (release) => release.version !== SHOAL_VERSION,
-) as (typeof RELEASES)[number];
-const released = releasedVersion(commit);
+const released = releasedVersion(PREVIOUS_COMMIT);
 const cluster = new TestCluster('e2e-plsh', { SHOAL_LOCAL_RESOLVER: '127.0.0.1' });
 const hosts = new PackagedHosts(cluster);
 
@@ -42,8 +38,8 @@ async function failuresDuring(work: () => Promise<unknown>) {
   return { visits: visits.length, failures: failuresText(visits) };
 }
 
-test(`the shop on ${commit} loses no request, connection or container in an upgrade`, async (t) => {
-  await hosts.up(3, 3, released, version);
+test('the shop loses no request, connection or container in an upgrade', async (t) => {
+  await hosts.up(3, 3, released, PREVIOUS_RELEASE);
   const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
   const shop = new Stack(cluster, 'shop', h1);
   // The database is on h1, so every connection to it or to the cache crosses hosts.
@@ -65,19 +61,18 @@ test(`the shop on ${commit} loses no request, connection or container in an upgr
       broken: logs.flatMap(({ stdout, stderr }) => (stdout + stderr).match(/database: .*/g) ?? []),
     };
   };
-  const file = await hosts.packageOf(ROOT, SHOAL_VERSION);
+  const { file, version } = await hosts.nextPackage();
   const upgrade = await failuresDuring(async () => {
     const before = { ...(await disruptions(cluster)), ...(await connections()) };
     t.truthy(before.cache);
-    await clientOf(ROOT)('cluster', 'upgrade', file);
+    await checkMigration(t, cluster, version, () => clientOf(ROOT)('cluster', 'upgrade', file));
     t.deepEqual({ ...(await disruptions(cluster)), ...(await connections()) }, before);
   });
   t.log(`${upgrade.visits} visits during the upgrade`);
   t.is(upgrade.failures, '');
-  const { body } = await cluster.api(h1, 'GET', '/cluster/maintenance');
   t.deepEqual(
-    (body as MaintenanceJson).Nodes.map(({ Version }) => Version),
-    Array(3).fill(SHOAL_VERSION),
+    (await maintenanceOf(cluster))?.Nodes.map(({ Version }) => Version),
+    Array(3).fill(version),
   );
 
   const orders = async () => {

@@ -5,8 +5,6 @@
  * them before a release, and after a change to their subject.
  */
 export const NIGHTLY = [
-  // The same steps for other releases.
-  'test/e2e/upgrade-{others,plan-others}.test.ts',
   // upgrade-plan.test.ts, which upgrades a smaller site.
   'test/e2e/upgrade-plan-shop.test.ts',
   // upgrade-plan.test.ts, the reboots in dns.test.ts, and the simulations of the plans.

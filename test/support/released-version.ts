@@ -12,3 +12,6 @@ export function releasedVersion(commit: string): string {
     `this test needs the release ${commit}: run "git fetch --unshallow" in a shallow clone`,
   );
 }
+
+/** The commit of `PREVIOUS_RELEASE`, from which the upgrade tests start. */
+export const PREVIOUS_COMMIT = '6edf94598';

@@ -6,13 +6,14 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { compareVersions } from '../../../shared/upgrade-path.ts';
+import { PREVIOUS_RELEASE, SHOAL_VERSION } from '../../../shared/version.ts';
 import {
   controlFile,
   FAKED_PROGRAMS,
   fakePackage,
   fakePrograms,
 } from '../../support/fake-system.ts';
-import { TEST_CACHE } from '../../support/programs.ts';
 import type { Host, TestCluster } from './cluster.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -62,18 +63,17 @@ PATH=${this.#programs}:$PATH exec bash "$(cat ${SYSTEM}/root)/deploy/shoald" "$@
     await this.#cluster.up(hosts, managers, '--root', this.directory, ...flags);
   }
 
-  /** A script that restores the fakes after sshd has put an overlay on /usr, and gives the host its own /var/cache, in which the tests' programs remain. */
-  get afterSshd(): string {
-    return `for name in ${FAKED_PROGRAMS.join(' ')}; do
-  rm -f /usr/bin/$name /usr/sbin/$name && ln -s ${this.#programs}/$name /usr/bin/$name || exit
-done
-mkdir -p /run/cache /run/programs && mount --bind ${TEST_CACHE} /run/programs && mount --bind /run/cache /var/cache &&
-  mkdir -p ${TEST_CACHE} && mount --bind /run/programs ${TEST_CACHE}`;
-  }
-
   /** Builds a package that runs the checkout `root`. */
   packageOf(root: string, version: string): Promise<string> {
     return fakePackage(this.directory, version, SYSTEM, root);
+  }
+
+  /** Builds a package of this checkout that is newer than the previous release, whose version the checkout has until the next one. */
+  async nextPackage(): Promise<Readonly<{ file: string; version: string }>> {
+    const isReleased = compareVersions(SHOAL_VERSION, PREVIOUS_RELEASE) === 0;
+    const version = isReleased ? '99.0.0' : SHOAL_VERSION;
+    const root = isReleased ? await this.checkoutWith(version) : ROOT;
+    return { file: await this.packageOf(root, version), version };
   }
 
   /** Builds a copy of this checkout that has another version, and returns its directory. */
