@@ -1,4 +1,5 @@
-import { SHOAL_VERSION } from '../../shared/version.ts';
+import { CURRENT_FORMAT } from '../../shared/migrations/format.ts';
+import { PREVIOUS_RELEASE, SHOAL_VERSION } from '../../shared/version.ts';
 import {
   gatedFeatures,
   VERSION_GATES,
@@ -11,11 +12,11 @@ export function renderVersions(): string {
   const rows = gatedFeatures().map((feature) => {
     const gate = VERSION_GATES[feature];
     const title = gate.title.replace(/^./, (first) => first.toUpperCase());
-    return [title, gate.usage, requiredOn(gate), gate.since, `\`${feature}\``];
+    return [title, gate.usage, requiredOn(gate)];
   });
   return fromTemplate('versions.md.in', {
-    current: `This page describes Shoal ${SHOAL_VERSION}.`,
-    gates: table(['Feature', 'Used by', 'Required on', 'Version', 'Announced as'], rows),
+    current: `This page describes Shoal ${SHOAL_VERSION}. The previous release is ${PREVIOUS_RELEASE}, and the data format is ${CURRENT_FORMAT}.`,
+    gates: table(['Feature', 'Used by', 'Required on'], rows),
   });
 }
 

@@ -171,7 +171,7 @@ export const DOCKER_ADDITIONS: Section = {
           'Present while the cluster uses the mesh, or switches to or from it.',
         ),
         'DownRule?': string(
-          'The rule that set the deadline of a node that is down, such as `missed-heartbeats`.',
+          'The rule that set the deadline of a node that is down, such as `missed-heartbeats`, or `too-old` if its version is refused.',
         ),
       }),
     }),
