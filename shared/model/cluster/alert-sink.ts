@@ -42,12 +42,6 @@ export function isHeartbeat(config: Config): boolean {
   return settingsOf(config).type === 'heartbeat';
 }
 
-/** Reports whether a config declares a sink that selects its alerts. */
-export function hasAlertFilter(config: Config): boolean {
-  const settings = settingsOf(config);
-  return 'min-severity' in settings || 'previews' in settings;
-}
-
 function settingsOf({ spec, utf8Copy }: Config): JsonFields {
   if (spec?.labels[EVENT_SINK_LABEL] === undefined) return {};
   try {

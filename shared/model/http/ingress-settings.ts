@@ -1,7 +1,6 @@
 import { messageOf, ShoalError } from '../../errors.ts';
 import type { HttpIngressSettings } from '../../gen/shoal/v1/ingress.ts';
 import type { ClusterSpec } from '../../gen/shoal/v1/objects.ts';
-import { sameValue } from '../equal.ts';
 import { isHttpLogDriver, missingHttpLogOption } from '../logging/http-log-options.ts';
 import { isForwarding } from '../logging/log-driver.ts';
 import { FORWARDING_DRIVERS, logModeError, logOptionError } from '../logging/log-options.ts';
@@ -40,10 +39,6 @@ export function ingressSettingsOf(
     defaultRoute: normalizeHost(given.defaultRoute) ?? given.defaultRoute,
     defaultCertificate: normalizeHost(given.defaultCertificate) ?? given.defaultCertificate,
   };
-}
-
-export function hasCustomIngressSettings(spec: Pick<ClusterSpec, 'httpIngress'>): boolean {
-  return !sameValue(ingressSettingsOf(spec), DEFAULT_SETTINGS);
 }
 
 /** Throws ShoalError `invalid-argument` if the proxy settings are invalid. */

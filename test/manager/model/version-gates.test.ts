@@ -1,5 +1,5 @@
 import test from 'ava';
-import { checkVersionGates } from '../../../manager/model/version-gates.ts';
+import { checkFeature, checkVersionGates } from '../../../manager/model/version-gates.ts';
 import { requireAction, updateAction } from '../../../manager/store/tables.ts';
 import {
   NodeDescription,
@@ -72,6 +72,13 @@ for (const [kind, write] of Object.entries(WRITES)) {
     await write(await setUp(CURRENT), { ...onManagers, ...onNodes });
   });
 }
+
+test('checkFeature() rejects a feature while a manager lacks it', async (t) => {
+  const { store, downgrade } = await setUp(CURRENT);
+  t.notThrows(() => checkFeature(store, ON_MANAGERS));
+  await downgrade();
+  t.throws(() => checkFeature(store, ON_MANAGERS), REJECTION);
+});
 
 test('a feature that is already in use can be kept and turned off, but not changed', async (t) => {
   const { putService, downgrade } = await setUp(CURRENT);
