@@ -5,6 +5,8 @@
  * them before a release, and after a change to their subject.
  */
 export const NIGHTLY = [
+  // The unit tests of the dispatcher, the Raft transport and the client's version check.
+  'test/e2e/upgrade-refusals.test.ts',
   // upgrade-plan.test.ts, which upgrades a smaller site.
   'test/e2e/upgrade-plan-shop.test.ts',
   // upgrade-plan.test.ts, the reboots in dns.test.ts, and the simulations of the plans.

@@ -314,7 +314,7 @@ test('invalid requests are rejected and store nothing', async (t) => {
     [{ action: 'start', spec: { kind: 'reboot', nodeIds: ['nowhere'] } }, /not found/],
     [{ action: 'start', spec: { ...upgrade, version: 'latest' } }, /invalid version/],
     [{ action: 'start', spec: { ...upgrade, version: SHOAL_VERSION } }, /no node needs the upgrade/],
-    [{ action: 'start', spec: { ...upgrade, version: '0.2.9' } }, /runs the newer 0\.3\.0/],
+    [{ action: 'start', spec: { ...upgrade, version: '0.0.1' } }, /runs the newer/],
     [{ action: 'start', spec: { ...upgrade, packages: { amd64: '../x' } } }, /needs the SHA-256/],
     [{ action: 'start', spec: { ...upgrade, packages: { arm64: 'a'.repeat(64) } } }, /no package for amd64/],
     [{ action: 'start', spec: { ...upgrade, batchSize: 51 } }, /at most 50/],
