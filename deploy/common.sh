@@ -52,6 +52,12 @@ node_flags=(--use-openssl-ca --no-memory-reducer)
 # Builds a checkout's JavaScript into the directory $1. Further arguments are flags of build.ts.
 build_into() { "$node" "${node_flags[@]}" --disable-warning=ExperimentalWarning "$root/deploy/build.ts" "$@"; }
 
+# Prints the shell commands that refuse an upgrade which is too large a step (see debian/upgrade-check.ts). Call need_node first.
+upgrade_check() {
+  is_checkout || { cat "$root/dist/upgrade-check.sh"; return; }
+  "$node" --disable-warning=ExperimentalWarning -p 'require(process.argv[1]).upgradeCheck()' "$root/deploy/debian/upgrade-check.ts"
+}
+
 # Sets $build to the directory of the bundled programs (see build.ts).
 find_build() {
   build=$root/dist

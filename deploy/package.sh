@@ -9,6 +9,7 @@ program=package.sh
 . deploy/common.sh
 need_node
 build_into dist --with-server-source
+upgrade_check >dist/upgrade-check.sh
 command -v cc >/dev/null || exit 0
 native=dist/$(uname -m)
 # Start from the checkout's native code. build.sh compiles it again unless its sources and flags are the same.

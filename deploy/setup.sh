@@ -145,6 +145,11 @@ case $mode in
 esac
 [ -n "$is_host" ] || exit 0
 
+# The old daemon keeps running until it is restarted.
+need_node
+check=$(upgrade_check)
+sh -ec "$check" setup install
+
 sh deploy/docker-socket.sh
 
 # Replicated volumes are optional, so their packages are only recommended, and only before the service first starts.

@@ -62,7 +62,7 @@ size=$(du -sk "$tree" | cut -f1)
 sed -e "s/@VERSION@/$version/; s/@ARCH@/$arch/; s/@SIZE@/$size/" deploy/debian/control >"$tree/DEBIAN/control"
 printf '%s\n' /etc/shoal/shoald.yaml /etc/needrestart/conf.d/shoal.conf >"$tree/DEBIAN/conffiles"
 for script in preinst postinst prerm postrm; do install -m 755 "deploy/debian/$script" "$tree/DEBIAN/$script"; done
-"$node" --disable-warning=ExperimentalWarning -p 'require("./deploy/debian/upgrade-check.ts").upgradeCheck()' >"$work/check"
+upgrade_check >"$work/check"
 sed -i "/^# build.sh inserts/{r $work/check
 d}" "$tree/DEBIAN/preinst"
 chmod -R u=rwX,go=rX "$tree"

@@ -254,6 +254,9 @@ export const DOCKER_ADDITIONS: Section = {
             'Shoal-Cluster': string(
               'The cluster, or empty. If any request has this header, a host of another cluster rejects it with status 421.',
             ),
+            'Shoal-Version': string(
+              "The daemon's version. Shoal's client sends its own version in this header with every request, and gets status 400 if it is too old.",
+            ),
             'Shoal-Node': string("The node's ID."),
             'Shoal-Managers': string('The node IDs of the managers, separated by commas.'),
           },
