@@ -56,6 +56,7 @@ export function unsupportedFeatureInUse(
 }
 
 function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
+  if (view.format === CURRENT_FORMAT) yield FORMAT_FEATURE;
   for (const { spec } of view.all('network')) yield* usedFeatures('network', spec);
   for (const { spec } of view.all('service')) yield* usedFeatures('service', spec);
   for (const { spec } of view.all('secret')) yield* usedFeatures('secret', spec);

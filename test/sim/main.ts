@@ -7,6 +7,7 @@
  * - `--mutants [--seeds N] [--only WORDS]` injects one bug at a time and prints the seed that detected it.
  * - `--managers` runs whole managers instead of only Raft cores.
  * - `--cluster [--agents N]` runs a whole cluster with services, on one thread (`cluster/`).
+ * - `--migration` upgrades the managers one at a time, until the store is migrated (`migration/`).
  * - `--operations` overlaps the operator's operations on all leader loops, on one thread (`operations/`).
  * - `--data` searches the same cluster for commands that lose data (`operations/data/`).
  * - `--loss` compares the answer about the loss of a server with that loss (`operations/loss/run.ts`).
@@ -66,6 +67,7 @@ async function main(): Promise<number> {
       mutants: { type: 'boolean', default: false },
       managers: { type: 'boolean', default: false },
       cluster: { type: 'boolean', default: false },
+      migration: { type: 'boolean', default: false },
       operations: { type: 'boolean', default: false },
       data: { type: 'boolean', default: false },
       loss: { type: 'boolean', default: false },
@@ -73,10 +75,12 @@ async function main(): Promise<number> {
       verbose: { type: 'boolean', default: false },
     },
   });
-  if (values.cluster || values.operations || values.data || values.loss) {
+  if (values.cluster || values.migration || values.operations || values.data || values.loss) {
     const { runMutantSeeds, runSeeds } = await (values.cluster
       ? import('./cluster/seeds.ts')
-      : import('./operations/seeds.ts'));
+      : values.migration
+        ? import('./migration/seeds.ts')
+        : import('./operations/seeds.ts'));
     const search = {
       ...values,
       from: whole(values.from, '--from'),

@@ -2,10 +2,9 @@ import { Control } from '../../../manager/api/control/control.ts';
 import { localRoots } from '../../../manager/nodes/ca/io/roots.ts';
 import type { Dispatcher } from '../../../manager/nodes/dispatcher/dispatcher.ts';
 import { LeaderLiveness } from '../../../manager/nodes/dispatcher/leader-liveness.ts';
-import { ConsensusClient } from '../../../manager/raft/client/consensus-client.ts';
-import type { RaftId } from '../../../manager/raft/core/types.ts';
-import { DEFAULT_TIMING, type NodeStart } from '../../../manager/raft/node/node-start.ts';
-import type { PeerTransport, Pulse, TransportEvents } from '../../../manager/raft/node/ports.ts';
+import type { StateMachine } from '../../../manager/raft/client/consensus.ts';
+import type { ConsensusClient } from '../../../manager/raft/client/consensus-client.ts';
+import type { NodeStart } from '../../../manager/raft/node/node-start.ts';
 import { runAllocator } from '../../../manager/scheduling/allocator/runner.ts';
 import { runCron } from '../../../manager/scheduling/orchestrator/cron-runner.ts';
 import { runOrchestrator } from '../../../manager/scheduling/orchestrator/runner.ts';
@@ -24,16 +23,14 @@ import { StoreWriter } from '../../../manager/store/writer.ts';
 import { within } from '../../../shared/async/within.ts';
 import { ShoalError } from '../../../shared/errors.ts';
 import type { JoinRaftRequest, RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
-import type { Parcel } from '../manager.ts';
 import { NodeDisk } from '../node-disk.ts';
+import { startRaft } from './raft.ts';
 import { call } from './wire.ts';
 import { Process, type World } from './world.ts';
 
 export const LOOPS = { runAllocator, runOrchestrator, runCron, runScheduler, runRebalancer };
 export type Loops = typeof LOOPS;
 
-/** Latency between the Raft thread and the main thread. */
-const HOP_MS = 0.05;
 const MOST_SKEW_MS = 400;
 const READY_WITHIN_MS = 10_000;
 
@@ -85,51 +82,27 @@ export class Manager {
     this.#disk.crash(this.#deps.world.random);
   }
 
-  #startConsensus(clock: Process, store: Store, start: NodeStart): ConsensusClient {
-    const { world, applied } = this.#deps;
-    let heardMs = Number.NEGATIVE_INFINITY;
-    const pulse: Pulse = {
-      heard: (silentMs) => {
-        heardMs = clock.monotonicMs() - silentMs;
+  #startConsensus(process: Process, store: Store, start: NodeStart): ConsensusClient {
+    const { world, managers, applied } = this.#deps;
+    const stateMachine: StateMachine = {
+      apply: (index, data) => {
+        applied(index, data);
+        store.apply(index, data);
       },
-      silentMs: () => clock.monotonicMs() - heardMs,
+      snapshot: () => store.snapshot(),
+      restore: (index, chunks) => store.restore(index, chunks),
+      restoreInSteps: (index, chunks) => store.restoreInSteps(index, chunks),
     };
-    const common = { clock, pulse, defer: (fn: () => void) => void clock.after(0, fn) };
-    const client: ConsensusClient = new ConsensusClient(
-      { post: (batch) => void clock.after(HOP_MS, () => node.take(batch)) },
-      {
-        ...common,
-        stateMachine: {
-          apply: (index, data) => {
-            applied(index, data);
-            store.apply(index, data);
-          },
-          snapshot: () => store.snapshot(),
-          restore: (index, chunks) => store.restore(index, chunks),
-          restoreInSteps: (index, chunks) => store.restoreInSteps(index, chunks),
-        },
-        fatal: (error) => world.watch(this.host, Promise.reject(error)),
-      },
-    );
-    this.#disk.ownedBy({
-      before: () => undefined,
-      after: () => undefined,
-      later: (fn) => void clock.after(world.random.between(1, 60), fn),
-    });
     const compaction = { snapshotEveryEntries: 300, trailingEntries: 20 };
-    const node = new world.code.RaftNode(
-      { start, clusterId: 'sim', timing: DEFAULT_TIMING, compaction },
-      {
-        ...common,
-        storage: this.#disk,
-        transport: this.#transport(clock),
-        random: world.random.fork(),
-        log: world.logOf(this.host),
-        post: (batch) => void clock.after(HOP_MS, () => client.take(batch)),
-      },
-    );
-    node.start();
-    return client;
+    return startRaft({
+      world,
+      managers,
+      process,
+      disk: this.#disk,
+      stateMachine,
+      start,
+      compaction,
+    });
   }
 
   async #serve(replica: Replica): Promise<void> {
@@ -208,48 +181,6 @@ export class Manager {
       reportSamples: (to, batch) => at(to, 1_000, (side) => side.takeSamples(batch)),
       awaitApplied: (to, request, signal) =>
         at(to, request.withinMs + 500, (side) => side.awaitApplied(request, signal)),
-    };
-  }
-
-  #transport(process: Process): PeerTransport {
-    const { world, managers } = this.#deps;
-    let events: TransportEvents | undefined;
-    let peers: ReadonlyMap<RaftId, RaftMember> = new Map();
-    const send = (to: RaftId, parcel: Parcel) => {
-      const other = managers.find(({ member }) => member.raftId === to);
-      const { raftAddress } = peers.get(to) ?? other?.member ?? {};
-      if (other !== undefined && raftAddress === other.member.raftAddress)
-        world.network.send(this.host, other.host, parcel);
-    };
-    const receive = (parcel: Parcel) => {
-      if (parcel.kind === 'message') events?.message(parcel.message);
-      if (parcel.kind === 'snapshot-sent') events?.snapshotSent(parcel.to, parcel.ok);
-      if (parcel.kind !== 'snapshot') return;
-      const { message, chunks } = parcel;
-      const sink = events?.receiveSnapshot(message);
-      for (const chunk of chunks) sink?.write(chunk);
-      void sink?.commit().then(() => {
-        events?.message(message);
-        send(message.from, { kind: 'snapshot-sent', to: message.to, ok: true });
-      });
-    };
-    world.network.attach(this.host, (_from, parcel) => process.after(0, () => receive(parcel)));
-    return {
-      start: (_self, given) => {
-        events = given;
-      },
-      send: (message) => send(message.to, { kind: 'message', message }),
-      sendSnapshot: (message, body) => {
-        send(message.to, { kind: 'snapshot', message, chunks: [...body] });
-        process.after(800, () => events?.snapshotSent(message.to, false));
-      },
-      flush: () => undefined,
-      setPeers: (given) => {
-        peers = given;
-      },
-      refuseUnversioned: () => undefined,
-      notifyRemoved: () => undefined,
-      close: () => Promise.resolve(),
     };
   }
 }

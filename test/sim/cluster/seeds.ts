@@ -1,7 +1,7 @@
 import { CLUSTER_MUTANTS, loadLoops } from './mutants.ts';
 import { report, runCluster } from './run.ts';
 
-type Search = Readonly<{
+export type Search = Readonly<{
   from: number;
   count: number;
   agents: number;

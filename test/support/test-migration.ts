@@ -1,0 +1,67 @@
+// A migration to format 2 that uses every part of the mechanism. Labels that start with `new.` stand for fields that
+// the previous release lacks.
+
+import { type Config, EventSink, type Secret } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Conversion, Migration } from '../../shared/migrations/types.ts';
+
+type Labelled = Config | Secret;
+
+/** Returns the object with the labels set, or removed if their value is undefined. The labels are sorted. */
+export function withLabels<T extends Labelled>(
+  object: T,
+  changed: Readonly<Record<string, string | undefined>>,
+): T {
+  const all = Object.entries({ ...object.spec?.labels, ...changed });
+  const labels = Object.fromEntries(all.filter(([, value]) => value !== undefined).sort());
+  return { ...object, spec: { ...object.spec, labels } };
+}
+
+/** Renames a field. */
+const COUNTS: Conversion<'config'> = {
+  table: 'config',
+  convert(config) {
+    const count = config.spec?.labels['old.count'];
+    if (count === undefined) return config;
+    return withLabels(config, { 'old.count': undefined, 'new.count': count });
+  },
+  revert(config) {
+    const count = config.spec?.labels['new.count'];
+    if (count === undefined) return config;
+    return withLabels(config, { 'old.count': count, 'new.count': undefined });
+  },
+};
+
+/** Derives a field from a whole table and from one other object. */
+const SUMMARIES: Conversion<'secret'> = {
+  table: 'secret',
+  convert(secret, stored) {
+    const { config = '', 'new.summary': summary } = secret.spec?.labels ?? {};
+    if (summary !== undefined) return secret;
+    const count = stored.get('config', config)?.spec?.labels['old.count'] ?? 'none';
+    const networks = Array.from(stored.all('network'), ({ id }) => id);
+    return withLabels(secret, { 'new.summary': [count, ...networks].join(' ') });
+  },
+  revert: (secret) => withLabels(secret, { 'new.summary': undefined }),
+};
+
+/** Fills in a field that the previous release has, from the other tasks of the service. */
+const SEQUENCES: Conversion<'task'> = {
+  table: 'task',
+  convert(task, stored) {
+    if (task.sequence > 0) return task;
+    const earlier = [...stored.tasksOfService(task.serviceId)].filter(({ id }) => id <= task.id);
+    return { ...task, sequence: earlier.length };
+  },
+};
+
+export const TEST_MIGRATION: Migration = {
+  format: 2,
+  store: {
+    conversions: [COUNTS, SUMMARIES, SEQUENCES],
+    create: (stored) =>
+      Array.from(stored.all('config'), ({ id, meta }) => ({
+        kind: { $case: 'sink', value: EventSink.fromPartial({ id, meta }) },
+      })),
+  },
+  host: [],
+};
