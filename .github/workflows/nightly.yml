@@ -19,6 +19,7 @@ jobs:
           - npm run sim -- --from "$SEED" --seeds 1000
           - npm run sim -- --from "$SEED" --seeds 100 --managers
           - npm run sim -- --from "$SEED" --seeds 20 --cluster
+          - npm run sim -- --from "$SEED" --seeds 500 --migration
           - npm run sim -- --from "$SEED" --seeds 600 --operations
           - npm run sim:overload -- --from "$SEED" --seeds 2000
           - npm run sim:replication -- --from "$SEED" --seeds 1000

@@ -1,6 +1,14 @@
 // Migrates a cluster of the previous release. That release must then refuse the new data, and restore the kept snapshot.
 import { execFile } from 'node:child_process';
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -48,7 +56,10 @@ test.serial('the previous release stops at the migration in a log and in a snaps
   await cluster.ok(h1, 'swarm update --snapshot-interval 1');
   await cluster.writeConfig(h1, 'later');
   const raft = join(KEPT, '../raft');
-  await until('a Raft snapshot', async () => readdirSync(raft).filter((name) => /^snap-[\d-]+$/.test(name)).length > 1);
+  await until(
+    'a Raft snapshot',
+    async () => readdirSync(raft).filter((name) => /^snap-[\d-]+$/.test(name)).length > 1,
+  );
 
   await restart(RELEASED);
   await logged('cannot restore a snapshot with an unknown object kind');
@@ -66,7 +77,15 @@ test.serial('the previous release restores the kept snapshot, also after autoloc
   cpSync(KEPT, locked, { recursive: true });
   writeFileSync(`${locked}/passphrase`, await cluster.ok(h1, 'swarm unlock-key -q'));
   const migrated = join(directory, 'migrated.backup');
-  await cluster.shoal(h1, 'backup', 'create', 'cluster', migrated, '--passphrase-file', `${plain}/passphrase`);
+  await cluster.shoal(
+    h1,
+    'backup',
+    'create',
+    'cluster',
+    migrated,
+    '--passphrase-file',
+    `${plain}/passphrase`,
+  );
   await cluster.local('stop', '--host', 'h1');
 
   const h2 = await cluster.add('h2', '--root', RELEASED);

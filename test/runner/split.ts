@@ -29,6 +29,8 @@ export const NIGHTLY = [
   'test/e2e/git-shop.test.ts',
   // tutorial.test.ts, failures.test.ts, which deploys the shop, and test/docs.
   'test/e2e/examples.test.ts',
+  // test/manager/operations/migration, and the migration in upgrade.test.ts.
+  'test/e2e/migration-snapshot.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.

@@ -12,7 +12,7 @@ export { until };
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const LOCAL_CLUSTER = `${ROOT}deploy/local-cluster`;
-const STATE = process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local';
+export const STATE = process.env.SHOAL_LOCAL_STATE ?? '/var/lib/shoal-local';
 export const IMAGE_TAR = `${ROOT}node_modules/.cache/shoal/web.tar`;
 export const IMAGE = 'shoal-web:1';
 /** A page in the test image that identifies the responding task. */

@@ -133,7 +133,10 @@ test('an entry or a snapshot of a newer format is refused, and changes nothing',
   const { store } = replicas();
   const before = bytesOf(store);
   const format = CURRENT_FORMAT + 1;
-  const refusal = { instanceOf: NewerFormatError, message: new RegExp(`has data format ${format}`) };
+  const refusal = {
+    instanceOf: NewerFormatError,
+    message: new RegExp(`has data format ${format}`),
+  };
   t.throws(() => store.apply(2, migrationEntry(format)), refusal);
   const chunk = StoreSnapshotChunk.encode({ index: 2, format, objects: [] }).finish();
   t.throws(() => store.restore(2, [chunk]), refusal);

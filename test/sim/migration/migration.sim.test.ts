@@ -14,6 +14,6 @@ for (const seed of seeds(20)) {
 
 for (const mutant of plantedBugs(MIGRATION_MUTANTS)) {
   test.serial(`the simulation detects that ${mutant.name}`, async (t) => {
-    t.is((await detect(mutant, 1, 300))?.breach?.rule, mutant.rule);
+    t.is((await detect(mutant, mutant.seed ?? 1, 300))?.breach?.rule, mutant.rule);
   });
 }

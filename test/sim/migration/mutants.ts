@@ -3,8 +3,8 @@ import type { Edit } from '../mutant-list.ts';
 import type { Code } from './manager.ts';
 import { type MigrationResult, runUpgrade } from './run.ts';
 
-/** `rule` is the check that must detect the bug. */
-type Mutant = Edit & Readonly<{ name: string; rule: string }>;
+/** `rule` is the check that must detect the bug. The test's search starts at `seed`, because few seeds show some of the bugs. */
+type Mutant = Edit & Readonly<{ name: string; rule: string; seed?: number }>;
 
 const RUNNER = 'manager/operations/migration/runner.ts';
 const PENDING = 'manager/store/pending-migrations.ts';
@@ -13,6 +13,7 @@ const OLD_MANAGER = 'no migration while an old manager remains';
 export const MIGRATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'the leader does not wait for a manager that is down',
+    seed: 22,
     rule: OLD_MANAGER,
     file: RUNNER,
     find: 'const members = consensus.status().members.map(',
@@ -22,6 +23,7 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'the leader does not check the managers again after its snapshot',
+    seed: 43,
     rule: OLD_MANAGER,
     file: RUNNER,
     find: 'if (!isSupported(deps)) return;\n  const from',
@@ -29,6 +31,7 @@ export const MIGRATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a join does not wait for a migration in the log',
+    seed: 45,
     rule: OLD_MANAGER,
     file: 'manager/nodes/members/members.ts',
     find: 'store.format < CURRENT_FORMAT &&',

@@ -1,4 +1,12 @@
-import { createReadStream, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import {
+  createReadStream,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -23,7 +31,10 @@ function setUp(t: ExecutionContext) {
   const directory = join(stateDir, 'before-migration');
   const file = join(directory, 'cluster.backup');
   const old = new Store({ migrations: [] });
-  applyDirect(old, [createAction('cluster', clusterFixture()), createAction('secret', secretFixture())]);
+  applyDirect(old, [
+    createAction('cluster', clusterFixture()),
+    createAction('secret', secretFixture()),
+  ]);
   const store = new Store();
   store.restore(old.index, old.snapshot());
   const start = (key?: Uint8Array, replica = store) =>

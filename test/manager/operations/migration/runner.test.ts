@@ -32,7 +32,10 @@ async function setUp(nodes: readonly Node[], memberIds = ['m1']) {
   store.restore(1, old.snapshot());
   const setMembers = (ids: readonly string[]) => {
     const status = { learner: false, active: true, matchIndex: 0 };
-    const members = ids.map((nodeId) => ({ ...status, member: RaftMember.fromPartial({ nodeId }) }));
+    const members = ids.map((nodeId) => ({
+      ...status,
+      member: RaftMember.fromPartial({ nodeId }),
+    }));
     consensus.setStatus({ members });
   };
   consensus.setStatus({ commitIndex: 1 });
@@ -89,7 +92,9 @@ test('a migration that has waited for an hour is a problem that names the manage
   const { store, writer, clock, stop } = fixture;
   const tracking = trackProblems(fixture, stop.signal);
   const causes = () =>
-    [...store.all('alert')].flatMap(({ kind, message }) => (kind === 'migration-waiting' ? message : []));
+    [...store.all('alert')].flatMap(({ kind, message }) =>
+      kind === 'migration-waiting' ? message : [],
+    );
   await clock.advance(HOUR + 60_000);
   t.deepEqual(causes(), [`the migration to data format ${CURRENT_FORMAT} waits for manager m2`]);
   await writer.write([removeAction('node', 'm2')]);
@@ -107,5 +112,8 @@ test('a restored backup is migrated before its cluster starts', async (t) => {
   const restore = { index: 1, chunks, hostname: 'new' };
   const started = restoreCluster({ store, clock, random }, start as ManagerStart, restore);
   t.like(started, { kind: 'bootstrap', index: store.index });
-  t.deepEqual([store.format, store.get('node', 'm2')?.spec?.role], [CURRENT_FORMAT, NodeRole.WORKER]);
+  t.deepEqual(
+    [store.format, store.get('node', 'm2')?.spec?.role],
+    [CURRENT_FORMAT, NodeRole.WORKER],
+  );
 });

@@ -2,10 +2,10 @@ import test from 'ava';
 import { backup } from '../../../../../manager/api/control/backups/backup.ts';
 import { restoredObjects } from '../../../../../manager/api/control/backups/restored.ts';
 import { Store } from '../../../../../manager/store/store.ts';
-import { CURRENT_FORMAT } from '../../../../../shared/migrations/format.ts';
 import type { BackupMessage } from '../../../../../shared/gen/shoal/v1/control.ts';
 import { Cluster, NodeRole, NodeState } from '../../../../../shared/gen/shoal/v1/objects.ts';
 import { StoreTransaction } from '../../../../../shared/gen/shoal/v1/store.ts';
+import { CURRENT_FORMAT } from '../../../../../shared/migrations/format.ts';
 import { nodeFixture, serviceFixture } from '../../../../support/objects.ts';
 import { storeFixture } from '../../../../support/store.ts';
 
@@ -57,7 +57,13 @@ test('a backup is consistent at one index despite concurrent writes', async (t) 
     for (let next = first; !next.done; next = await messages.next()) yield next.value;
   }
   const { header, chunks } = await collect(all());
-  t.like(header, { format: CURRENT_FORMAT, clusterId: 'c1', index: indexThen, objects: 4, rootKeyPem: 'key' });
+  t.like(header, {
+    format: CURRENT_FORMAT,
+    clusterId: 'c1',
+    index: indexThen,
+    objects: 4,
+    rootKeyPem: 'key',
+  });
   const restored = new Store();
   restored.restore(header.index, chunks);
   t.is(restored.get('node', 'late'), undefined);
