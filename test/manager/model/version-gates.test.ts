@@ -1,5 +1,9 @@
 import test from 'ava';
-import { checkFeature, checkVersionGates } from '../../../manager/model/version-gates.ts';
+import {
+  checkFeature,
+  checkVersionGates,
+  FORMAT_FEATURE,
+} from '../../../manager/model/version-gates.ts';
 import { requireAction, updateAction } from '../../../manager/store/tables.ts';
 import {
   NodeDescription,
@@ -101,7 +105,8 @@ test('a feature that Raft entries require is checked in every write', async (t) 
 });
 
 test('an older worker is promoted only while the cluster uses no feature that it lacks', async (t) => {
-  const { putService, promote } = await setUp(PREVIOUS_RELEASE, NodeRole.WORKER);
+  const features = [...PREVIOUS_RELEASE.features, FORMAT_FEATURE];
+  const { putService, promote } = await setUp({ ...PREVIOUS_RELEASE, features }, NodeRole.WORKER);
   await putService({ 'test.managers': 'a' });
   await t.throwsAsync(promote(), {
     code: 'failed-precondition',
@@ -109,6 +114,14 @@ test('an older worker is promoted only while the cluster uses no feature that it
   });
   await putService({});
   await t.notThrowsAsync(promote());
+});
+
+test('a worker of the previous release is not promoted in a migrated cluster', async (t) => {
+  const { promote } = await setUp(PREVIOUS_RELEASE, NodeRole.WORKER);
+  await t.throwsAsync(promote(), {
+    code: 'failed-precondition',
+    message: /^cannot promote node h2: it runs Shoal 0\.7\.0, and the cluster uses data format \d/,
+  });
 });
 
 test('a manager whose stored description lists no features blocks no retired feature', async (t) => {

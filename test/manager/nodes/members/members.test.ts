@@ -1,4 +1,5 @@
 import test from 'ava';
+import { FORMAT_FEATURE } from '../../../../manager/model/version-gates.ts';
 import { runMembers } from '../../../../manager/nodes/members/loop.ts';
 import { Members } from '../../../../manager/nodes/members/members.ts';
 import type { ConsensusStatus } from '../../../../manager/raft/client/consensus.ts';
@@ -174,7 +175,7 @@ test('the leader removes members whose nodes were demoted or removed, and retrie
 
 test('a manager cannot join a cluster that uses a feature that it lacks', async (t) => {
   const the = await setUp(['m1', 'm2']);
-  const old = { ...request('m2'), features: PREVIOUS_RELEASE.features };
+  const old = { ...request('m2'), features: [...PREVIOUS_RELEASE.features, FORMAT_FEATURE] };
   await the.members.join(old);
   const service = serviceFixture({ spec: { labels: { 'test.managers': 'a' } } });
   await the.writer.write([createAction('service', service)]);
