@@ -2,6 +2,7 @@
 // the previous release lacks.
 
 import { type Config, EventSink, type Secret } from '../../shared/gen/shoal/v1/objects.ts';
+import { FORMAT_2 } from '../../shared/migrations/format-2/migration.ts';
 import type { Conversion, Migration } from '../../shared/migrations/types.ts';
 
 type Labelled = Config | Secret;
@@ -48,14 +49,14 @@ const SUMMARIES: Conversion<'secret'> = {
 const SEQUENCES: Conversion<'task'> = {
   table: 'task',
   convert(task, stored) {
-    if (task.sequence > 0) return task;
+    if (task.sequence) return task;
     const earlier = [...stored.tasksOfService(task.serviceId)].filter(({ id }) => id <= task.id);
     return { ...task, sequence: earlier.length };
   },
 };
 
 export const TEST_MIGRATION: Migration = {
-  format: 2,
+  ...FORMAT_2,
   store: {
     conversions: [COUNTS, SUMMARIES, SEQUENCES],
     create: (stored) =>
@@ -63,5 +64,4 @@ export const TEST_MIGRATION: Migration = {
         kind: { $case: 'sink', value: EventSink.fromPartial({ id, meta }) },
       })),
   },
-  host: [],
 };
