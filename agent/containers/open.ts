@@ -57,6 +57,8 @@ import { ContainerdRuntime, type RuntimeOptions } from './runtime/runtime.ts';
 import { ApparmorHost, isSelinuxEnforcing } from './runtime/security/io/confinement.ts';
 import type { ContainerConfig } from './runtime/types.ts';
 import { HostConnections } from './standalone/connections.ts';
+import { migrateHost } from '../host/migration/io/migrate.ts';
+import { containerRecords } from './runtime/containerd/io/container-records.ts';
 import { StandaloneContainers } from './standalone/containers.ts';
 import { PendingOperationFiles } from './standalone/io/pending-operations.ts';
 import { Lifecycle } from './standalone/lifecycle.ts';
@@ -147,6 +149,7 @@ type Context = OpenContext<
   | 'plugins'
   | 'pluginVolumeMounts'
   | 'runcRoot'
+  | 'runDir'
   | 'serviceUsage'
   | 'usageHistory'
   | 'usedStorage'
@@ -269,7 +272,7 @@ export function openContainers(context: Context, ports: ContainersPorts) {
   };
 }
 
-/** Starts or adopts containerd and loads its containers. */
+/** Starts or adopts containerd, migrates the stored data of this host, and loads the containers. */
 async function startRuntime(context: Context, ports: ContainersPorts): Promise<RuntimeStart> {
   const { flags, paths, lifetime, log } = context;
   const containerd = resolve(CONTAINERD_PROCESS);
@@ -284,6 +287,8 @@ async function startRuntime(context: Context, ports: ContainersPorts): Promise<R
   const limit = new StartLimit(clock, () => cpuDemandMs(process.pid) + containerd.demandMs());
   const starting = AbortSignal.any([lifetime.signal, limit.signal]);
   const containerdVersion = await waitReady(paths.containerdSocket, starting);
+  // The migration needs containerd for the container records. No stored record may be read before this line.
+  await migrateHost(paths, containerRecords(resolve(CONTAINERD)), log);
   const plugins = resolve(PLUGINS);
   await plugins.open();
   const runtime = resolve(RUNTIME);
@@ -447,7 +452,7 @@ function registerPlugins({ flags, paths, lifetime, log: daemonLog }: Context): v
     ...(await resolve(VOLUMES).driversInUse()).filter((name) => name.includes(':')),
     ...(await resolve(RUNTIME).list())
       .filter(({ state }) => state.status === 'running' || state.status === 'paused')
-      .map(({ config }) => config.logDriver ?? '')
+      .map(({ config }) => config.logDriver)
       .filter(isLogPlugin),
   ];
   provide(

@@ -9,6 +9,7 @@ import { proxiesOfEnvironment } from '../../shared/model/network/http-proxy.ts';
 import { withLogLimit } from '../containers/common/task-defaults.ts';
 import { diskSpace } from '../host/disk/io/disk-space.ts';
 import { limitBytes } from '../host/disk/limits.ts';
+import { checkHostFormat, recordFormatIfNew } from '../host/migration/io/migrate.ts';
 import { Lifetime } from '../host/process/lifetime.ts';
 import { type AgentFlags, agentFlags, overridingFlags } from './flags.ts';
 import { lockDirectories } from './io/directory-locks.ts';
@@ -25,7 +26,7 @@ export type DaemonContext = Readonly<{
 }>;
 
 /**
- * Reads the settings, checks that this host can run shoald, and locks the state and run directories until `lifetime` is
+ * Reads the settings, checks that this host can run shoald and read its data, and locks the state and run directories until `lifetime` is
  * disposed. The command line takes precedence over the configuration file, and the file over the environment.
  */
 export async function openSettings(values: RawFlags): Promise<DaemonContext> {
@@ -38,11 +39,13 @@ export async function openSettings(values: RawFlags): Promise<DaemonContext> {
       process.env.DOCKER_CERT_PATH || process.env.DOCKER_CONFIG || join(homedir(), '.docker'),
   };
   const flags = agentFlags(values, defaults, config, path);
+  await checkHostFormat(flags);
   await preflight(flags);
   const unlock = lockDirectories([flags.stateDir, flags.runDir]);
   const log = consoleLog(flags.logLevel);
   const lifetime = new Lifetime(log);
   lifetime.defer(unlock);
+  await recordFormatIfNew(flags.stateDir, log);
   if (path !== '') log.info('loaded the configuration file', { path });
   if (config.ignored.length > 0) {
     const keys = config.ignored.join(', ');

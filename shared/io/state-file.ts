@@ -15,8 +15,13 @@ const UNREADABLE = ['EIO', 'EISDIR', 'EUCLEAN', 'EBADMSG'];
 
 /** Returns the text of a state file, or undefined if it does not exist. Throws DamagedFileError if the disk cannot read it. */
 export async function readStateText(path: string, remedy: string): Promise<string | undefined> {
+  return (await readStateBytes(path, remedy))?.toString();
+}
+
+/** Like `readStateText`, for a binary file. */
+export async function readStateBytes(path: string, remedy: string): Promise<Buffer | undefined> {
   try {
-    return await readFile(path, 'utf8');
+    return await readFile(path);
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;

@@ -45,5 +45,36 @@ export interface StoredObjects {
   tasksOfService(serviceId: string): Iterable<ObjectOf<'task'>>;
 }
 
-/** The part for the files of one host. */
-export type HostMigration = readonly never[];
+/** The part for the files and the container records of one host. */
+export type HostMigration = Readonly<{
+  /**
+   * A POSIX shell script, which the Debian package also runs before it is unpacked. Its arguments are the state directory
+   * and the run directory. It changes nothing, and prints a refusal if the host must reboot before the migration.
+   */
+  rebootCheck: string;
+  /**
+   * Converts the data. It runs again after a power loss, so it must leave converted records unchanged. The previous
+   * release must be able to read the result, because a worker reinstalls that release if its upgrade fails.
+   */
+  convert(host: HostData, store: StoreMigration): Promise<void>;
+}>;
+
+/** Returns the new content of a record. Returns undefined for a record that is current or damaged. */
+export type Rewrite = (bytes: Uint8Array) => Uint8Array | undefined;
+
+/** The stored data of one host. Each record is replaced atomically and durably. */
+export interface HostData {
+  readonly state: HostDirectory;
+  readonly run: HostDirectory;
+  /** Rewrites the configuration of each container, which containerd stores. Running containers are not affected. */
+  rewriteContainers(rewrite: Rewrite): Promise<void>;
+  crc32(bytes: Uint8Array): number;
+}
+
+/** A directory of shoald. Paths are relative to it. */
+export interface HostDirectory {
+  /** Returns the names in a subdirectory, or none if it is missing. */
+  list(path: string): Promise<readonly string[]>;
+  /** Skips a file that is missing or that the disk cannot read. */
+  rewrite(path: string, rewrite: Rewrite): Promise<void>;
+}

@@ -47,7 +47,7 @@ export class LogForwarders {
    * if the log driver is local or the log is already being forwarded.
    */
   follow(config: LogSource, directory: string): void {
-    if (!isCachedLog(config.logDriver ?? '') || this.#all.has(config.id)) return;
+    if (!isCachedLog(config.logDriver) || this.#all.has(config.id)) return;
     const { log } = this.#options;
     const logFields = { container: config.id, driver: config.logDriver };
     try {

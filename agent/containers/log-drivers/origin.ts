@@ -44,7 +44,7 @@ export function originOf(config: LogSource, hostname: string): Origin {
 
 /** Throws ShoalError `invalid-argument` if the container's log could not be forwarded because of its tag. */
 export function checkLogTag(config: LogSource, hostname: string): void {
-  if (!isForwarding(config.logDriver ?? '')) return;
+  if (!isForwarding(config.logDriver)) return;
   try {
     originOf(config, hostname);
   } catch (cause) {

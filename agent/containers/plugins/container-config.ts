@@ -83,7 +83,6 @@ export function pluginContainer(
     },
     network: { mode: isOnHost ? 'host' : 'none' },
     hosts: '127.0.0.1\tlocalhost\n',
-    logDriver: 'json-file',
     logMaxBytes: 5 * MIB,
     logMaxFiles: 2,
   };

@@ -31,6 +31,7 @@ export const PLAIN_CONFIG: Omit<ContainerConfig, 'id' | 'name'> = {
   network: { mode: 'none' },
   resolvConf: '',
   hosts: '',
+  logDriver: 'json-file',
   logMaxBytes: 0,
   logMaxFiles: 0,
 };

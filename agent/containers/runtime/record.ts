@@ -4,7 +4,7 @@ import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { cgroupPath } from './cgroups/cgroup-location.ts';
 import type { OciSpec } from './spec/oci.ts';
-import type { ContainerConfig, ContainerMount, ContainerState, OomCause } from './types.ts';
+import type { ContainerConfig, ContainerState, OomCause } from './types.ts';
 
 /** Name of the extension in containerd's container record that stores the `ContainerConfig`. */
 export const CONFIG_EXTENSION = 'shoal.config';
@@ -67,19 +67,10 @@ export function decodeConfig(bytes: Uint8Array | undefined): ContainerConfig | u
   if (bytes === undefined) return undefined;
   try {
     const config = JSON.parse(new TextDecoder().decode(bytes)) as ContainerConfig;
-    if (typeof config.id !== 'string' || !Array.isArray(config.mounts)) return undefined;
-    return { ...config, mounts: config.mounts.map(withSubpath) };
+    return typeof config.id === 'string' && Array.isArray(config.mounts) ? config : undefined;
   } catch {
     return undefined;
   }
-}
-
-/** Derives `subpath` for records from earlier versions, which stored it only as part of `source`. */
-function withSubpath(mount: ContainerMount): ContainerMount {
-  if (mount.type !== 'volume' || mount.subpath !== undefined) return mount;
-  const files = `/${mount.name}/_data/`;
-  const at = mount.source.indexOf(files);
-  return at < 0 ? mount : { ...mount, subpath: mount.source.slice(at + files.length) };
 }
 
 const CGROUP_KEY = '"cgroupsPath":';

@@ -170,7 +170,7 @@ export type ContainerConfig = Readonly<{
   bootId?: string;
   /** The labels of a task's service, which decide who is allowed to read the log after the service is gone. */
   serviceLabels?: Readonly<Record<string, string>>;
-  /** The version of the service from which a task was created. Absent before version 0.6.0. */
+  /** The version of the service from which a task was created. Absent if it is unknown, or if the container is not a task's. */
   specVersion?: number;
   entrypoint: readonly string[];
   cmd: readonly string[];
@@ -228,15 +228,13 @@ export type ContainerConfig = Readonly<{
   networkOwnerId?: string;
   /** The sources of a task's data mounts that were empty when its container was created. Cleared once the task has initialized them. */
   newDataPaths?: readonly string[];
-  /**
-   * Published ports, for display only. The data plane does the publishing. Absent in containers from earlier versions.
-   */
+  /** Published ports, for display only. The data plane does the publishing. */
   ports?: readonly ContainerPort[];
   /** Contents of /etc/resolv.conf and /etc/hosts. */
   resolvConf: string;
   hosts: string;
-  /** The log driver or log plugin. Absent in containers from earlier Shoal versions, which use json-file. */
-  logDriver?: string;
+  /** The log driver or log plugin. */
+  logDriver: string;
   /** Log driver options as requested. Set only if they go beyond the rotation limits. */
   logOptions?: Readonly<Record<string, string>>;
   /** Log rotation limits, as bytes per file and number of files. */

@@ -166,7 +166,7 @@ export class StandaloneContainers {
         );
         const config = planned.configWith(created);
         checkLogTag(config, host.hostname);
-        const { logDriver = '' } = config;
+        const { logDriver } = config;
         if (isLogPlugin(logDriver)) this.#deps.checkLogPlugin(logDriver);
         await runtime.create(config, image, [], new AbortController().signal);
         events.publish(containerEvent(config, 'create'));

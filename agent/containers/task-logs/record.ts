@@ -7,7 +7,7 @@ import {
   TASK_ID_LABEL,
   TASK_NAME_LABEL,
 } from '../../../shared/labels/names.ts';
-import type { Container, ContainerConfig } from '../runtime/types.ts';
+import type { Container } from '../runtime/types.ts';
 import type { TaskLog } from './types.ts';
 
 /** The stored description of a log whose container has been removed. */
@@ -55,7 +55,7 @@ export function taskLogOf({ config, state }: Container): TaskLog | undefined {
   } = config.labels;
   if (taskId === undefined || config.standalone !== undefined || config.logDriver === 'none')
     return undefined;
-  const serviceLabels = config.serviceLabels ?? stackLabelOf(config, serviceName);
+  const { serviceLabels = {} } = config;
   return {
     containerId: config.id,
     taskId,
@@ -70,13 +70,4 @@ export function taskLogOf({ config, state }: Container): TaskLog | undefined {
     untilMs: undefined,
     isRunning: state.status === 'running' || state.status === 'paused',
   };
-}
-
-/**
- * Derives the stack label of a container that an older version created. A container's labels are not authorized like a
- * service's, so the label counts only if the service's name confirms it.
- */
-function stackLabelOf({ labels }: ContainerConfig, serviceName: string): Record<string, string> {
-  const stack = labels[STACK_LABEL];
-  return stack !== undefined && serviceName.startsWith(`${stack}_`) ? { [STACK_LABEL]: stack } : {};
 }

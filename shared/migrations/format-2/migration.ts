@@ -1,4 +1,5 @@
 import type { Migration } from '../types.ts';
+import { HOST_MIGRATION } from './host/migration.ts';
 import { CONFIG_COPIES, SECRET_COPIES } from './utf8-copies.ts';
 
 /** Converts the shapes that the releases up to 0.7.0 have written. */
@@ -8,5 +9,5 @@ export const FORMAT_2: Migration = {
     conversions: [SECRET_COPIES, CONFIG_COPIES],
   },
 
-  host: [],
+  host: HOST_MIGRATION,
 };

@@ -120,7 +120,7 @@ function taskHostConfig(config: ContainerConfig, ociRuntime: string, cgroupVersi
   return {
     ...hostConfigJson(hostConfig.decode({}, ''), undefined),
     LogConfig: {
-      Type: config.logDriver ?? 'json-file',
+      Type: config.logDriver,
       Config:
         config.logDriver === 'none'
           ? {}

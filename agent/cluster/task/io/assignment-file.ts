@@ -6,11 +6,12 @@ import { Limiter } from '../../../../shared/async/limiter.ts';
 import { Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { createDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
+import { removeMigrationCopies } from '../../../host/migration/io/copies.ts';
 import type { AssignmentFile } from '../assignment-saver.ts';
 
 // The file is a sequence of records: one complete `Assignments` message, followed by incremental ones. Protobuf merges
-// concatenated messages, so earlier versions read the whole file as one complete message. Each record starts with a
-// header that contains its length and its CRC-32. The header is encoded as a field that those versions skip.
+// concatenated messages, so the records are decoded as one complete message. Each record starts with a header that
+// contains its length and its CRC-32. The header is encoded as a field that the decoder skips.
 
 /** The Protobuf tag of field 2047 with a fixed size of 64 bits. */
 const HEADER_TAG = 0xf97f;
@@ -28,6 +29,7 @@ export function assignmentFile(path: string): AssignmentFile {
   // The number of bytes that can still be appended. It is 0 at startup and after a failed write, because the file may
   // lack changes or end in a partial record.
   let freeBytes = 0;
+  let mayHaveCopies = true;
   return {
     async load() {
       try {
@@ -42,6 +44,9 @@ export function assignmentFile(path: string): AssignmentFile {
         const record = encode(assignments);
         await createDirectory(dirname(path));
         await replaceFile(path, record);
+        // A migration's copy would keep the environments of removed tasks, which can contain passwords.
+        if (mayHaveCopies) await removeMigrationCopies(path);
+        mayHaveCopies = false;
         freeBytes = Math.max(MIN_APPEND_BYTES, record.length);
       }),
     append: (changes) =>
@@ -82,8 +87,6 @@ function encode(assignments: Assignments): Buffer {
 function decode(bytes: Buffer): Assignments | undefined {
   const hasHeader = (at: number) =>
     at + HEADER_BYTES <= bytes.length && bytes.readUInt16BE(at) === HEADER_TAG;
-  // Earlier versions wrote one message without a header.
-  if (!hasHeader(0)) return Assignments.decode(bytes);
   let end = 0;
   while (hasHeader(end)) {
     const start = end + HEADER_BYTES;

@@ -50,7 +50,7 @@ type Options = Readonly<Record<string, string>>;
  * validated earlier.
  */
 export function destinationOf(config: LogSource, host: DestinationHost): Destination {
-  const { logDriver = 'json-file', logOptions = {} } = config;
+  const { logDriver, logOptions = {} } = config;
   const origin = originOf(config, host.hostname);
   if (!isForwarding(logDriver))
     throw new TypeError(`log driver ${logDriver} does not forward logs`);

@@ -36,7 +36,7 @@ export function hostForwarders({
   let http: Promise<HttpDestinations> | undefined;
   return new LogForwarders({
     destination: async (config) => {
-      const { logDriver = '' } = config;
+      const { logDriver } = config;
       if (isLogPlugin(logDriver)) return pluginDestination(config);
       if (!isHttpLogDriver(logDriver)) return destinationOf(config, host);
       http ??= import('../http/io/http-destinations.ts').then(({ httpDestinations }) =>

@@ -238,7 +238,7 @@ export class PluginManager {
   logDestination(config: LogSource): Destination {
     const transport = new PluginLogStream(config, {
       ...this.#deps,
-      process: () => this.driver(config.logDriver ?? '', LOG_DRIVER),
+      process: () => this.driver(config.logDriver, LOG_DRIVER),
       onChange: this.#changes.subscribe,
       files: this.#files,
     });

@@ -35,14 +35,14 @@ import type { CopyMarks, Volume, VolumeChange, VolumeMounts, Volumes } from '../
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
 
-/** The content of volume.json. Files written by earlier versions have no `options`. */
-type Stored = Omit<Volume, 'mountpoint' | 'options'> & Partial<Pick<Volume, 'options'>>;
+/** The content of volume.json. */
+type Stored = Omit<Volume, 'mountpoint'>;
 
 const STORED = objectWith({
   name: isString,
   driver: isString,
   labels: recordOf(isString),
-  options: optional(recordOf(isString)),
+  options: recordOf(isString),
   createdAtMs: isNumber,
   anonymous: isBoolean,
   copyId: optional(isString),
@@ -344,7 +344,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   }
 
   async #create(requested: Stored): Promise<Volume> {
-    const { name, options = {} } = requested;
+    const { name, options } = requested;
     const existing = await this.#read(name);
     if (existing !== undefined) return this.#confirm(existing, requested);
     const theirs = requested.anonymous ? undefined : await this.#plugins?.find(name);
@@ -387,7 +387,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
         `create ${name}: the volume is missing in its plugin (${reason}): run "docker volume create --driver ${driver} ${name}" to create it again, or "docker volume rm --force ${name}"`,
       );
     }
-    const { options = {}, labels, createdAtMs } = requested;
+    const { options, labels, createdAtMs } = requested;
     const created = {
       ...volume,
       createdAtMs,
@@ -417,16 +417,12 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   /** Returns a `catch` handler that substitutes a placeholder for a volume whose volume.json is corrupt. */
   #asDamaged(name: string): (error: unknown) => Volume {
-    const unknown = { name, driver: LOCAL_DRIVER, labels: {}, createdAtMs: 0, anonymous: false };
+    const unknown = { name, driver: LOCAL_DRIVER, labels: {}, options: {}, createdAtMs: 0, anonymous: false };
     return (error) => this.#volume({ ...unknown, damage: ifDamaged(error).message });
   }
 
   #volume(stored: Stored): Volume {
-    return {
-      ...stored,
-      options: stored.options ?? {},
-      mountpoint: join(this.#directory, stored.name, '_data'),
-    };
+    return { ...stored, mountpoint: join(this.#directory, stored.name, '_data') };
   }
 }
 
@@ -439,8 +435,8 @@ export function writeMetadata(home: string, stored: Stored): Promise<void> {
 }
 
 /**
- * Reports whether a volume is the source of a move, and has only files that the move has copied. A standalone container, or
- * a task of an earlier version, can have written to it since. The mark of the move is the last change of its metadata.
+ * Reports whether a volume is the source of a move, and has only files that the move has copied. A standalone container
+ * can have written to it since. The mark of the move is the last change of its metadata.
  */
 export async function hasOnlyMovedData(volume: Volume): Promise<boolean> {
   if (volume.movedTo === undefined) return false;
@@ -471,5 +467,5 @@ export function isPlainDirectory({ driver, options }: Pick<Volume, 'driver' | 'o
 
 /** Returns the volume.json metadata for a plugin volume that was not created through this host. */
 function externalRecord(volume: PluginVolume): Stored {
-  return { ...volume, labels: {}, anonymous: false };
+  return { ...volume, labels: {}, options: {}, anonymous: false };
 }

@@ -1,8 +1,8 @@
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
-import { parseJson } from '../../../../shared/json/fields.ts';
+import { readStateFile } from '../../../../shared/io/state-file.ts';
 import { isBoolean, isString, objectWith, optional } from '../../../../shared/json/shape.ts';
 
 /** A `Mount` call that no `Unmount` call has ended yet. */
@@ -44,12 +44,10 @@ export class PluginMountRecords {
     return await readdir(this.#directory).catch(ifNotFound([]));
   }
 
-  async get(name: string): Promise<PluginMountRecord | undefined> {
-    const text = await readFile(join(this.#directory, name), 'utf8').catch(ifNotFound(undefined));
-    if (text === undefined) return undefined;
-    const json = parseJson(text);
-    // Versions up to 0.2.0 stored only the driver's name, and derived the ID from the volume's name.
-    return RECORD(json) ? (json as PluginMountRecord) : { driver: text, id: `shoald-${name}` };
+  /** Throws DamagedFileError. */
+  get(name: string): Promise<PluginMountRecord | undefined> {
+    const remedy = 'unmount the volume in its plugin, and delete this file';
+    return readStateFile<PluginMountRecord>(join(this.#directory, name), RECORD, remedy);
   }
 
   async set(name: string, record: PluginMountRecord): Promise<void> {

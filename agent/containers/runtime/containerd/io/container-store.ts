@@ -49,7 +49,7 @@ const MIN_SHIM_AGE_MS = 1_500;
 /** Creating a task takes 60 ms on an idle host, but several seconds when 100 are created at once. */
 const CREATE_DEADLINE_MS = 120_000;
 const START_TIMEOUT_MS = 30_000;
-const LIST_DEADLINE_MS = 120_000;
+export const LIST_DEADLINE_MS = 120_000;
 /** Concurrency for fetching tasks individually when the full list is too large for one message. */
 const GET_CONCURRENCY = 16;
 
