@@ -8,6 +8,6 @@ export type FoundImage = Readonly<{
   createdAt: string;
   /** Whether the image was pulled from the registry that its name refers to. */
   isPulled: boolean;
-  /** The paths that the image declares with `VOLUME`. A node before version 0.4.0 does not report them. */
-  volumes?: readonly string[];
+  /** The paths that the image declares with `VOLUME`. */
+  volumes: readonly string[];
 }>;

@@ -59,7 +59,7 @@ export class ImageHolds {
     const { named } = await this.#deps.names.read();
     const own = named.filter(({ targetDigest }) => targetDigest === digest);
     const hold = own.find(({ name }) => name === holdName(digest));
-    // Managers of earlier versions cause no holds.
+    // An image has no hold until a manager has listed it as needed.
     return hold === undefined ? own.some(({ pulled }) => !pulled) : !hold.pulled;
   }
 

@@ -59,6 +59,7 @@ export function containerConfig(
     network: { mode: 'none' },
     resolvConf: 'nameserver 127.0.0.11\n',
     hosts: '127.0.0.1 localhost\n',
+    logDriver: 'json-file',
     logMaxBytes: 0,
     logMaxFiles: 1,
     ...fields,

@@ -46,7 +46,8 @@ export function currentAdvertiseAddress(
   flag: string,
   interfaces: readonly InterfaceAddress[],
 ): string {
-  if (found === undefined) return recorded; // Older Shoal versions did not record how the advertised address was chosen.
+  // Without a record of how the address was chosen, it cannot be chosen again.
+  if (found === undefined) return recorded;
   if (flag !== '' && flag !== found.flag) return resolveAdvertised(flag, interfaces);
   const requested = found.asked || flag;
   const isNamed = requested !== '' && !interfaces.some(({ name }) => name === requested);

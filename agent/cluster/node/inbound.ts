@@ -13,8 +13,8 @@ export type InboundDeps = Readonly<{
    * that port.
    */
   own: InboundCheck | undefined;
-  /** Asks a manager on another host to connect to this node. Resolves to undefined if the managers are too old for that. */
-  ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean | undefined>;
+  /** Asks a manager on another host to connect to this node. */
+  ask: (own: InboundCheck, signal: AbortSignal) => Promise<boolean>;
   /** Reports whether the managers' probes arrive at the data path port. Resolves to undefined if none were sent. */
   probeOverlay: (signal: AbortSignal) => Promise<boolean | undefined>;
   /** Returns true if the data path port is tested even if the connection succeeds. */

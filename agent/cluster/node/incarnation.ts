@@ -5,7 +5,7 @@
 
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep, sleepOrAbort } from '../../../shared/clock.ts';
-import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type {
   CheckInRequest,
   CheckInResponse,
@@ -46,8 +46,6 @@ export type IncarnationDeps = Readonly<{
 const STRAGGLER_MS = 700;
 const POLL_MS = 250;
 const CLONE_REPORT_MS = 60_000;
-/** The answer for a manager of an earlier release, which knows no incarnations. */
-const NO_KNOWLEDGE: CheckInResponse = { highest: 0, hasLeader: true, callerAddress: '' };
 
 export class IncarnationKeeper {
   readonly #deps: IncarnationDeps;
@@ -162,8 +160,7 @@ export class IncarnationKeeper {
     } catch (error) {
       signal.throwIfAborted();
       log.debug('cannot report the snapshot', { error: messageOf(error) });
-      // A leader of an earlier release cannot record it.
-      return isShoalError(error, 'unimplemented') ? 'admitted' : 'unknown';
+      return 'unknown';
     }
   }
 
@@ -188,9 +185,7 @@ export class IncarnationKeeper {
     const first = Promise.withResolvers<void>();
     const all = Promise.allSettled(
       targets().map(async (target) => {
-        const answer = await checkIn(target, { bootId, counter }, signal).catch((error: unknown) =>
-          isShoalError(error, 'unimplemented') ? NO_KNOWLEDGE : Promise.reject(error),
-        );
+        const answer = await checkIn(target, { bootId, counter }, signal);
         answers.push({ ...answer, target });
         if (answer.hasLeader) first.resolve();
       }),

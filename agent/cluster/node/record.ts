@@ -57,8 +57,8 @@ export type NodeRecord = Readonly<{
   /** True from the enrollment of a node until its admission. */
   isJoining?: boolean | undefined;
   /**
-   * Whether the node keeps the ports of sshd and shoald even if a service publishes them. Nodes that joined before
-   * version 0.4.0 do not, because the service may already depend on the port there.
+   * Whether the node keeps the ports of sshd and shoald even if a service publishes them. It is set only when the node
+   * enters a cluster, because a running service may already depend on the port there.
    */
   guardsListeners?: boolean | undefined;
 }>;

@@ -78,7 +78,6 @@ export class OpenSession {
   readonly #stream: SessionStream;
   readonly #assembler = new AssignmentAssembler();
   readonly #topics: TopicDecoder;
-  #usesTopics = false;
   /** The last revision that the manager asked to be reported as soon as it is applied. */
   #awaitedRevision = 0;
   #reportedRevision = 0;
@@ -252,8 +251,7 @@ export class OpenSession {
 
   /** Reports a newly applied revision before the next regular heartbeat, if a draining task may be waiting for it. */
   applied(): void {
-    if (!this.#usesTopics) this.beatSoon();
-    else if (!this.#isOver && this.#reportedRevision < this.#awaitedRevision) this.#sendHeartbeat();
+    if (!this.#isOver && this.#reportedRevision < this.#awaitedRevision) this.#sendHeartbeat();
   }
 
   /** Handles an acknowledgement, which confirms at least the oldest outstanding heartbeat. */
@@ -267,7 +265,6 @@ export class OpenSession {
   #welcome(welcome: Welcome): void {
     const { handler, log } = this.#deps;
     this.wasWelcome = true;
-    this.#usesTopics = welcome.topics === true;
     this.#watchdog?.cancel();
     this.#periodMs = welcome.heartbeatPeriodMs || this.#periodMs;
     log.info('session opened', { manager: this.target, session: welcome.sessionId });

@@ -33,13 +33,9 @@ export class TopicDecoder {
   decode(update: Assignments): Assignments {
     const { topics, ...rest } = update;
     this.#resumeToken = '';
-    if (topics === undefined) {
-      // An older manager sends the items themselves, so the copies here become outdated.
-      this.#topics.clear();
-      return update;
-    }
-    const shared = update.complete ? this.#allItems(topics.frames) : this.#changes(topics.frames);
-    this.#resumeToken = topics.resumeToken;
+    const { frames = [], resumeToken = '' } = topics ?? {};
+    const shared = update.complete ? this.#allItems(frames) : this.#changes(frames);
+    this.#resumeToken = resumeToken;
     return { ...rest, changes: shared.concat(update.changes) };
   }
 

@@ -260,7 +260,7 @@ export class TaskContainer {
     }
   }
 
-  /** Applies a changed OOM score or CPU weight to the running container, such as one of an earlier version. Never rejects. */
+  /** Applies a changed OOM score or CPU weight to the running container. Never rejects. */
   async updatePriority(): Promise<void> {
     const { runtime, nodeBytes, log } = this.#deps;
     const [id, before] = [this.#id, this.#priority];

@@ -17,7 +17,7 @@ export const TAG_FUNCTIONS: Functions = {
     return by === '' ? [...text] : text.split(by);
   },
   join: (list, ...rest) => {
-    // Also accept Swarm's form, `join SEPARATOR STRING...`, for compatibility with earlier Shoal versions.
+    // Also accept Swarm's form, `join SEPARATOR STRING...`, which the log options of stored services and containers can use.
     if (!Array.isArray(list)) return FUNCTIONS.join?.(list, ...rest);
     const separator = textArgument('join', rest[0]);
     if (list.length * separator.length > MAX_LENGTH) throw templateError('join: result too long');

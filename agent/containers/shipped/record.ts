@@ -4,7 +4,7 @@ import { arrayOf, isString, objectWith, optional } from '../../../shared/json/sh
 import type { ShippedEntry } from '../../../shared/shipped/archive.ts';
 import { ABSENT, type Bases, type Merge, type Tree } from './merge.ts';
 
-/** Nodes before version 0.7.0 read and write only `version` and `entries`. */
+/** The record is part of its volume's backups, and one from a backup can have only `version` and `entries`. */
 export type ShippedRecord = Readonly<{
   /** The version that the files have. It is empty while they are being updated. */
   version: string;
@@ -44,7 +44,7 @@ export function valuesByPath(lines: readonly string[]): Bases {
 export function basesOf(record: ShippedRecord | undefined): Bases {
   if (record === undefined) return new Map();
   const { version, entries, bases } = record;
-  // An earlier node does not record which paths its interrupted update has reached.
+  // Without `bases`, it is unknown which paths an interrupted update has reached.
   const gaps = version === '' && !bases ? entries.map((line) => `${ABSENT} ${pathOf(line)}`) : [];
   return new Map([...valuesByPath([...entries, ...gaps]), ...valuesByPath(bases ?? [])]);
 }

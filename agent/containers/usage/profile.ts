@@ -56,7 +56,7 @@ export type UsageProfile = {
   throttling: { limitCores: number; periods: number; throttled: number };
   /** Oldest first. */
   days: UsageDay[];
-  /** Absent before version 0.6.0. */
+  /** Absent until the size of a task has been measured. */
   size?: SizeProfile;
 };
 

@@ -280,7 +280,6 @@ export class UsageRecorder {
     const bytes = isNew ? 0 : (this.#deps.readSize(config.id) ?? 0);
     const size = isStep ? undefined : { bytes, readAtMs };
     if (isNew && !isStep) this.#resetSizeIfReplaced(serviceId, config);
-    // A container from before version 0.6.0 has no version.
     const { specVersion = -1, createdAtMs } = config;
     const nowMs = this.#deps.clock.now();
     this.#history.addStart(

@@ -231,9 +231,8 @@ export class ImageStore {
   }
 
   /**
-   * Restores the files of unpacked layers that are damaged. For example, earlier Shoal versions did not sync layers, so
-   * a power loss could damage them. Layers are repaired in place, because other images and containers may be based on
-   * them. The blobs must be in the content store.
+   * Restores the files of unpacked layers that are damaged, for example by a power loss. Layers are repaired in place,
+   * because other images and containers may be based on them. The blobs must be in the content store.
    */
   async repair(
     { layers }: Manifest,

@@ -68,7 +68,7 @@ export function foundImageIn(body: string): FoundImage | undefined {
     os: asString(os),
     createdAt: asString(createdAt),
     isPulled: isPulled === true,
-    ...(Array.isArray(volumes) && { volumes: volumes.map((each) => asString(each)) }),
+    volumes: asArray(volumes).map((each) => asString(each)),
   };
 }
 

@@ -102,38 +102,22 @@ function subnetOf(address: string): string {
 }
 
 /**
- * A hidden network through which containers reached the DNS server in earlier Shoal versions. Containers started by
- * those versions stay connected to it until they stop.
+ * Hidden network that provides egress and published ports for containers that are only on cluster networks. Containers
+ * cannot reach each other on it, and it is not listed in the API.
  */
-export const DNS_NETWORK: HostNetwork = {
-  id: 'b4'.repeat(32),
+const HIDDEN_EGRESS_NETWORK: Omit<HostNetwork, 'pools'> = {
+  id: HIDDEN_EGRESS_ID,
   name: '',
   driver: 'bridge',
   createdAtMs: 0,
   labels: {},
-  options: {
-    'com.docker.network.bridge.name': `${BRIDGE_PREFIX}names`,
-    'com.docker.network.bridge.enable_icc': 'false',
-    'com.docker.network.container_iface_prefix': 'names',
-  },
-  internal: true,
-  ipv6: false,
-  pools: [{ subnet: '169.254.66.0/23', gateway: '169.254.66.1', range: '', auxAddresses: {} }],
-};
-
-/**
- * Hidden network that provides egress and published ports for containers that are only on cluster networks. Containers
- * cannot reach each other on it, and it is not listed in the API.
- */
-const HIDDEN_EGRESS_NETWORK: HostNetwork = {
-  ...DNS_NETWORK,
-  id: HIDDEN_EGRESS_ID,
   options: {
     'com.docker.network.bridge.name': `${BRIDGE_PREFIX}exit`,
     'com.docker.network.bridge.enable_icc': 'false',
     'com.docker.network.container_iface_prefix': 'exit',
   },
   internal: false,
+  ipv6: false,
 };
 
 export function hiddenEgressNetwork(ranges: AddressRanges): HostNetwork {
@@ -143,7 +127,7 @@ export function hiddenEgressNetwork(ranges: AddressRanges): HostNetwork {
 }
 
 export function isHidden({ id }: Pick<HostNetwork, 'id'>): boolean {
-  return id === DNS_NETWORK.id || id === HIDDEN_EGRESS_ID;
+  return id === HIDDEN_EGRESS_ID;
 }
 
 export function isPredefined({ id }: Pick<HostNetwork, 'id'>): boolean {

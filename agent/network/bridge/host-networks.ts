@@ -25,7 +25,6 @@ import type { NamedContainer } from './container-names.ts';
 import { ContainerTable } from './container-table.ts';
 import {
   BRIDGE_ID,
-  DNS_NETWORK,
   findNetwork,
   HIDDEN_EGRESS_ID,
   hiddenEgressNetwork,
@@ -354,7 +353,7 @@ export class HostNetworkController implements HostNetworks {
   }
 
   #withHidden(): HostNetwork[] {
-    return [...this.list(), DNS_NETWORK, hiddenEgressNetwork(this.#ranges)];
+    return [...this.list(), hiddenEgressNetwork(this.#ranges)];
   }
 
   async close(): Promise<void> {
@@ -399,9 +398,10 @@ export class HostNetworkController implements HostNetworks {
 
   async #adoptOne(attachment: HostAttachment, state: HostState): Promise<void> {
     const networks = this.#withHidden();
-    const isInside = attachment.endpoints.some(({ network }) =>
-      isOnParent(findNetwork(networks, network) ?? DNS_NETWORK),
-    );
+    const isInside = attachment.endpoints.some(({ network }) => {
+      const found = findNetwork(networks, network);
+      return found !== undefined && isOnParent(found);
+    });
     const namespace = namespaceOf(attachment);
     const inside = isInside ? await this.#deps.kernel.readContainerLinks(namespace) : [];
     const links = [...state.links, ...inside];

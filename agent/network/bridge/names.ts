@@ -8,8 +8,6 @@ export const BRIDGE_LINKS = 'shoal*';
 /** Name prefix of container namespaces under /run/netns. */
 export const CONTAINER_NAMESPACE_PREFIX = 'sw-c-';
 const CONTAINER_LINK_PREFIX = 'veth';
-/** Earlier versions added this address to the host's `lo` for their DNS server. */
-export const LEGACY_DNS_ADDRESS = '169.254.65.1';
 
 export function bridgeOf(networkId: string): string {
   return BRIDGE_PREFIX + networkId.slice(0, 8);

@@ -13,11 +13,8 @@ export type DnsAnswer =
   | Readonly<{ kind: 'no-data' }>
   /** The name does not exist, and the query is not forwarded. */
   | Readonly<{ kind: 'no-name' }>
-  /**
-   * The query goes to `nameservers`, or to the host's servers if the container has none of its own. `isInternal` is set for a
-   * container that is only on internal networks.
-   */
-  | Readonly<{ kind: 'forward'; nameservers?: readonly string[]; isInternal?: boolean }>;
+  /** The query goes to `nameservers`, or to the host's servers if the container has none of its own. */
+  | Readonly<{ kind: 'forward'; nameservers?: readonly string[] }>;
 
 /** The names that containers can resolve. A client is the id of a task or a container. */
 export interface NameSource {
@@ -186,7 +183,7 @@ export function externalAnswer(
   isInternal: boolean,
 ): DnsAnswer {
   if (nameservers === undefined) return { kind: isInternal ? 'no-name' : 'forward' };
-  return { kind: 'forward', nameservers, ...(isInternal && { isInternal }) };
+  return { kind: 'forward', nameservers };
 }
 
 /** Answers a reverse lookup. Returns undefined if the address is not on any of the networks. */

@@ -1,13 +1,12 @@
 // Netlink messages that connect port 53 of 127.0.0.11 with the DNS server's sockets in a container. They are encoded here because
 // running `nft` would add a process to every container start. Netlink headers use the host's byte order, which is little-endian on
-// all supported architectures. The numbers are from <linux/netlink.h>, <linux/rtnetlink.h> and <linux/netfilter/nf_tables.h>.
+// all supported architectures. The numbers are from <linux/netlink.h> and <linux/netfilter/nf_tables.h>.
 
 import {
   attribute,
   type Bytes,
   bigEndian,
   integer,
-  littleEndian,
   message,
   NLA_NESTED,
 } from '../kernel/netlink.ts';
@@ -19,7 +18,7 @@ const TABLE = 'shoal_dns';
 const DNS_PORT = 53;
 const ADDRESS: Bytes = CONTAINER_NAMESERVER.split('.').map(Number);
 
-const FLAG = { replace: 0x100, create: 0x400, append: 0x800 };
+const FLAG = { create: 0x400, append: 0x800 };
 const AF_INET = 2;
 const NFTABLES = 10;
 const BATCH = { begin: 16, end: 17 };
@@ -74,23 +73,6 @@ export function redirectTransaction(ports: ListenerPorts): Uint8Array {
 /** Returns a request that fails with ENOENT if the table of `redirectTransaction` does not exist. */
 export function tableRequest(): Uint8Array {
   return Uint8Array.from(nftMessage(COMMAND.getTable, 0, [attribute(1, cString(TABLE))]));
-}
-
-/**
- * Earlier Shoal versions routed 127.0.0.11 out of the container. Returns a netlink request that replaces this route
- * with a local route. The request fails with ENOENT if the container has neither the old route nor its replacement. The
- * replacement therefore identifies a container from an earlier version, even after the daemon restarts.
- */
-export function legacyRouteReplacement(): Uint8Array {
-  const [newRoute, localTable, bootProtocol, hostScope, localType] = [24, 255, 3, 254, 2];
-  const [destination, outputInterface, loopbackIndex] = [1, 4, 1];
-  return Uint8Array.from(
-    message(newRoute, FLAG.replace, [
-      ...[AF_INET, 32, 0, 0, localTable, bootProtocol, hostScope, localType, 0, 0, 0, 0],
-      ...attribute(destination, ADDRESS),
-      ...attribute(outputInterface, littleEndian(loopbackIndex, 4)),
-    ]),
-  );
 }
 
 function rewriteRule(

@@ -1,6 +1,6 @@
 import { CONTAINER_NAMESERVER } from '../model/names.ts';
 import type { DnsAnswer } from './directory.ts';
-import { isLoopbackServer, parseResolvConf } from './resolv-conf.ts';
+import { parseResolvConf } from './resolv-conf.ts';
 
 /** A DNS server, and the network namespace to query it from. Without `netnsPath`, it is queried from the host's namespace. */
 export type Upstream = Readonly<{ address: string; netnsPath?: string }>;
@@ -16,18 +16,14 @@ export function hostUpstreams(resolvConf: string): Upstream[] {
 
 /**
  * Returns the DNS servers that a container was given with `--dns`, or undefined if it uses the host's servers. They are
- * queried from the container's namespace. `isLegacy` is set for a container that an earlier Shoal version started. That
- * version queried all servers from the host, so a loopback address keeps referring to the host until the container
- * restarts.
+ * queried from the container's namespace.
  */
 export function containerUpstreams(
-  { nameservers, isInternal = false }: Extract<DnsAnswer, { kind: 'forward' }>,
-  { netnsPath, isLegacy }: Readonly<{ netnsPath: string; isLegacy: boolean }>,
+  { nameservers }: Extract<DnsAnswer, { kind: 'forward' }>,
+  netnsPath: string,
 ): Upstream[] | undefined {
   return nameservers
     ?.filter((address) => address !== CONTAINER_NAMESERVER)
     .slice(0, MAX_SERVERS)
-    .map((address) =>
-      isLegacy && !isInternal && isLoopbackServer(address) ? { address } : { address, netnsPath },
-    );
+    .map((address) => ({ address, netnsPath }));
 }

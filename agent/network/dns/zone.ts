@@ -63,11 +63,7 @@ export class Zone {
 
   /** Returns the stack of a service on this network, also while the tasks of a removed service stop. */
   stackOf(serviceId: string): string | undefined {
-    const vip = this.slice.policySubject(serviceId);
-    if (vip === undefined || vip.stack !== undefined) return vip?.stack;
-    // Managers before 0.6.0 send no stack. Clients name a service `STACK_KEY`, and give it `KEY` as its last alias.
-    const tail = `_${vip.aliases.at(-1)}`;
-    return vip.serviceName.endsWith(tail) ? vip.serviceName.slice(0, -tail.length) : undefined;
+    return this.slice.policySubject(serviceId)?.stack;
   }
 
   /** Reports whether the client's stack defines a lower-case name, although it does not have the name on this network. */

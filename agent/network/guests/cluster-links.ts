@@ -412,7 +412,6 @@ export class ClusterLinks {
       this.#deps.log.info('reattached a container to its overlay network', fields);
     } catch (error) {
       if (TRANSIENT_CODES.some((code) => isShoalError(error, code))) throw error;
-      if (isShoalError(error, 'unimplemented')) throw error; // The cluster's leader runs an older version that does not implement this request.
       if (this.#links.get(id) !== entry) return;
       // The attachment could not be restored, and another container may have its IP address by now, so remove the
       // container's interface.
@@ -466,10 +465,7 @@ function localTask({ guest, endpoint }: ClusterLink): LocalTask {
   };
 }
 
-/**
- * Reports whether the managers' response lacks the IPv6 address that a container requested. A manager of an earlier
- * version ignores requested IPv6 addresses.
- */
+/** Reports whether the managers' response lacks a requested IPv6 address, as it does on a network without IPv6. */
 function lacksAddress6(
   { address6 = '' }: EndpointRequest,
   { addresses }: AttachNetworkResponse,
@@ -496,11 +492,7 @@ function attachError(network: string, error: unknown): unknown {
   const { code, message } = error;
   if (code === 'not-found') return error;
   const reason =
-    code === 'permission-denied'
-      ? `rpc error: code = PermissionDenied desc = ${message}`
-      : code === 'unimplemented'
-        ? 'the leader runs Shoal 0.1.0, and this feature requires 0.2.0: upgrade all managers'
-        : message;
+    code === 'permission-denied' ? `rpc error: code = PermissionDenied desc = ${message}` : message;
   const text = `Could not attach to network ${network}: ${reason}`;
   return new ShoalError(code, text, { cause: error });
 }

@@ -1,4 +1,4 @@
-// Netlink messages that list, mark and delete conntrack entries. `conntrack -U` cannot mark them: version 1.4.7 fails after about 200 updates.
+// Netlink messages that list and delete conntrack entries.
 // The numbers are from <linux/netlink.h> and <linux/netfilter/nfnetlink_conntrack.h>.
 import type { IpAddress } from '../../../shared/model/network/cidr.ts';
 import {
@@ -65,12 +65,13 @@ const FILTER_BY = { source: 1, protocol: 8 };
 const NONE = new Uint8Array();
 
 /** Returns a netlink request that lists conntrack entries. */
-export function dumpRequest(filter: ConnectionFilter = { kind: 'all' }): Uint8Array {
+export function dumpRequest(filter: ConnectionFilter): Uint8Array {
   const request = (family: number, attributes: Bytes = []) =>
     Uint8Array.from(message(MESSAGE.get, NLM_F_DUMP, [family, 0, 0, 0, ...attributes]));
   if (filter.kind === 'all') return request(0);
   if (filter.kind === 'ipv6') return request(ADDRESS_FAMILY[6]);
-  if (filter.kind === 'mark') return request(0, markAttributes(filter.mark, 0xffff_ffff));
+  if (filter.kind === 'mark')
+    return request(0, [...integer(ENTRY.mark, filter.mark), ...integer(ENTRY.markMask, 0xffff_ffff)]);
   if (filter.kind === 'udp') {
     const protocol = attribute(NLA_NESTED | TUPLE.protocol, attribute(PROTOCOL.number, [UDP]));
     const attributes = tupleFilter(ENTRY.original, protocol, FILTER_BY.protocol);
@@ -111,23 +112,9 @@ export function parseCount(bytes: Uint8Array): { items: number[]; isDone: true }
   return { items: counts.map(numberOf), isDone: true };
 }
 
-/** Returns a request that sets bits in the mark of a connection. The kernel replies only if it fails. */
-export function markRequest(connection: Connection, bits: number): Bytes {
-  return entryRequest(MESSAGE.entry, connection, markAttributes(bits, bits));
-}
-
 /** Returns a request that deletes the entry of a connection. The kernel replies only if it fails. */
-export function deleteRequest(connection: Connection): Bytes {
-  return entryRequest(MESSAGE.delete, connection, []);
-}
-
-function entryRequest(type: number, { original, key }: Connection, attributes: Bytes): Bytes {
-  const family = ADDRESS_FAMILY[original.source.family];
-  return message(type, 0, [family, 0, 0, 0, ...key, ...attributes]);
-}
-
-function markAttributes(mark: number, mask: number): Bytes {
-  return [...integer(ENTRY.mark, mark), ...integer(ENTRY.markMask, mask)];
+export function deleteRequest({ original, key }: Connection): Bytes {
+  return message(MESSAGE.delete, 0, [ADDRESS_FAMILY[original.source.family], 0, 0, 0, ...key]);
 }
 
 function connectionOf(entry: ReadonlyMap<number, Uint8Array>): Connection | undefined {

@@ -1,5 +1,4 @@
 import { CONTAINER_LINK_PREFIX, EGRESS_LINK_PREFIX } from '../model/names.ts';
-import { LEGACY_BACKENDS, LEGACY_RULE, movedSubnets } from './legacy-flows.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 import { forwardedPorts, SLOT_MAPS } from './tables.ts';
 
@@ -29,11 +28,6 @@ export type Changes = Readonly<{
   table: TableChange;
   table6?: TableChange;
   cut: readonly StaleFlow[];
-  /**
-   * Subnets whose routes leave the host's main routing table during a Shoal upgrade. Open connections to these subnets
-   * must get a conntrack mark before the commands in `after` remove the routes. See `legacy-flows.ts`.
-   */
-  pinned?: readonly string[];
   /** Commands for `ip -batch` to run after the nftables update. */
   after: readonly string[];
 }>;
@@ -115,7 +109,6 @@ export function diff(actual: NamespaceState, desired: NamespaceState, vxlan: str
     table: table.change,
     ...(table6 && { table6: table6.change }),
     cut: [...table.cut, ...(table6?.cut ?? []).map((flow) => ({ ...flow, isIpv6: true }))],
-    pinned: movedSubnets(base, desired),
     after: [...after, ...links.after],
   };
 }
@@ -260,9 +253,7 @@ function staleFlows(actual: TableState, desired: TableState): StaleFlow[] {
   }
   for (const key of now.keys()) {
     if (!key.startsWith('udp . ') || before.has(key)) continue;
-    // A key can also come from LEGACY_BACKENDS alone, if the states omit the unchanged port.
-    const isForwarded = forwarded.has(key) || hasKey(desired, key);
-    if (isForwarded && !hasKey(actual, key)) cut.push({ key, backend: '' });
+    if (!hasKey(actual, key)) cut.push({ key, backend: '' });
   }
   return cut;
 }
@@ -287,10 +278,6 @@ function backendsByKey(table: TableState, other: TableState): Map<string, Set<st
   for (const [key, backend] of forwardedPorts(table)) {
     if (key.startsWith('udp . ')) add(key, [backend]);
   }
-  for (const element of table.sets.get(LEGACY_BACKENDS)?.keys() ?? []) {
-    const words = element.split(' . ');
-    add(words.slice(0, 2).join(' . '), [words.slice(2).join(' . ')]);
-  }
   return found;
 }
 
@@ -308,9 +295,7 @@ function routeArgs(key: string, value: string): string {
 /** Returns an `ip rule` command. Mark 0 needs an explicit mask, or the rule would match every packet. */
 function ruleLine(verb: 'add' | 'del', rule: string): string {
   const [, option = '', selector = ''] = /^(-6 )?(.*)$/.exec(rule) ?? [];
-  // Only this rule is in the host's namespace, where systemd-networkd deletes rules with any other protocol.
-  const protocol = verb === 'add' && selector === LEGACY_RULE ? ' protocol kernel' : '';
-  return `${option}rule ${verb} ${selector.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}${protocol}`;
+  return `${option}rule ${verb} ${selector.replace('fwmark 0 ', 'fwmark 0/0xffffffff ')}`;
 }
 
 function addressArgs(entry: string): string {

@@ -34,8 +34,6 @@ export type FirewallFilter = FirewallChain & Readonly<{ text: string }>;
 /** Shoal's links that a firewall must allow. Each pattern is an interface name or a prefix that ends in `*`. */
 export type ManagedLinks = Readonly<{
   patterns: readonly string[];
-  /** Earlier versions added input rules for a DNS server at this address. These rules are only ever removed. */
-  legacyDnsAddress: string;
   /** Whether the firewall must also accept packets from these links to the host itself. */
   needsInput?: boolean;
   /** The packets of the host itself that the firewall must accept, by outgoing link. */
@@ -47,7 +45,6 @@ export type ManagedLinks = Readonly<{
 /** The links of the cluster's overlay networks. */
 export const OVERLAY_LINKS: ManagedLinks = {
   patterns: [`${HOST_LINK_PREFIX}*`],
-  legacyDnsAddress: '169.254.64.1',
   output: [
     { link: `${HOST_LINK_PREFIX}*` },
     { link: `${REPLICATION_LINK_PREFIX}*` },
@@ -61,7 +58,6 @@ export const OVERLAY_LINKS: ManagedLinks = {
 /** The device of the mesh. Its own table admits only the cluster's ports. */
 export const MESH_LINKS: ManagedLinks = {
   patterns: [MESH_LINK],
-  legacyDnsAddress: '',
   needsInput: true,
   output: [{ link: MESH_LINK }],
   of: 'the mesh',
@@ -82,19 +78,15 @@ type Match = Readonly<{ nft: string; legacy: readonly string[] }>;
 type Hooked = Readonly<{ family: string; hook: FirewallHook }>;
 
 function matchesOf(
-  { patterns, legacyDnsAddress, needsInput, output = [] }: ManagedLinks,
+  { patterns, needsInput, output = [] }: ManagedLinks,
   { family, hook }: Hooked,
 ): readonly Match[] {
   if (hook === 'output') return family === 'ip6' ? [] : output.map(outputMatch);
   return patterns.flatMap((pattern) => {
     const legacy = pattern.replace('*', '+');
     if (hook === 'input') {
-      if (family === 'ip6') return [];
-      if (needsInput) return { nft: `iifname "${pattern}"`, legacy: ['-i', legacy] };
-      return {
-        nft: `iifname "${pattern}" ip daddr ${legacyDnsAddress}`,
-        legacy: ['-d', `${legacyDnsAddress}/32`, '-i', legacy],
-      };
+      if (family === 'ip6' || !needsInput) return [];
+      return { nft: `iifname "${pattern}"`, legacy: ['-i', legacy] };
     }
     return [
       { nft: `iifname "${pattern}"`, legacy: ['-i', legacy] },

@@ -1,7 +1,6 @@
 import { asArray, asObject, type JsonFields } from '../../../shared/json/fields.ts';
 import { type Families, IPV4, IPV6 } from '../model/family.ts';
 import { GATEWAY_LINK, HOST_LINK_PREFIX, VXLAN_LINK } from '../model/names.ts';
-import { LEGACY_RULE } from './legacy-flows.ts';
 import { LARGE_RANGE } from './slots.ts';
 import type { LinkState, NamespaceState, TableState } from './state.ts';
 import { isSlotMap } from './tables.ts';
@@ -44,7 +43,7 @@ export function parseHost(
   return {
     ...state,
     addresses: new Set(inner),
-    rules: new Set([...state.rules].filter((rule) => rule.endsWith(LEGACY_RULE))),
+    rules: new Set(),
     forwarding: new Map(),
   };
 }

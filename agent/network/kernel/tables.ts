@@ -16,7 +16,6 @@ import {
   VXLAN_LINK,
 } from '../model/names.ts';
 import { CALL_RULES } from './call-rules.ts';
-import { legacyOutputChain, legacySets, markLegacyFlows } from './legacy-flows.ts';
 import { POLICY_CHAIN, policyChain, policySets } from './policies.ts';
 import { hashRanges, slotModuli } from './slots.ts';
 import type { TableState } from './state.ts';
@@ -73,9 +72,9 @@ export function forwardedPorts(table: TableState | undefined): (readonly [string
   return [...(table?.sets.get('ports') ?? []), ...withoutAddress];
 }
 
-/** Reports whether a map contains slot tables. Earlier versions had one map for each table size, such as `m64`. */
+/** Reports whether a map contains slot tables. */
 export function isSlotMap(name: string): boolean {
-  return /^p?(slots|m\d+)$/.test(name);
+  return name === SLOT_MAPS.vip || name === SLOT_MAPS.port;
 }
 
 /** Returns the name of the chain that selects a slot within a hash range. */
@@ -349,10 +348,8 @@ export function hostTable(kind: {
       'set closed { type ifname; }',
       ...HELD_PORTS_SETS,
       ...countedSets(family),
-      ...legacySets(family),
     ],
     [
-      legacyOutputChain(family),
       // Tunneled packets are tracked in the network's namespace. Tracking the outer packets would cost each flow an
       // entry on both hosts.
       ...(isUnderlay
@@ -380,7 +377,7 @@ export function hostTable(kind: {
       {
         name: 'guard',
         hook: 'type filter hook prerouting priority -140',
-        rules: [...holdPorts(family), ...markLegacyFlows(family)],
+        rules: holdPorts(family),
       },
       {
         name: 'published',

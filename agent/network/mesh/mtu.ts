@@ -19,8 +19,8 @@ const REMEASURE_MS = 10_000;
 const PATHS_PER_ROUND = 8;
 
 /**
- * Returns the largest packet up to `maxMtu` that arrives, or undefined if the peer does not answer at all. A peer before
- * version 0.4.0 never does. A path that carries `maxMtu` costs one probe, and one that still has `previous` costs a few.
+ * Returns the largest packet up to `maxMtu` that arrives, or undefined if the peer does not answer at all. A path
+ * that carries `maxMtu` costs one probe, and one that still has `previous` costs a few.
  */
 export async function searchMtu(
   probe: (sizeBytes: number) => Promise<ProbeResult>,

@@ -2,7 +2,6 @@ import type { Host, ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.t
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import { subnetsOverlap } from '../../../shared/model/network/cidr.ts';
 import { meshAddress } from '../../../shared/model/network/mesh.ts';
-import { LEGACY_BACKENDS, LEGACY_RULE, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import type { LinkState } from '../kernel/state.ts';
 import { ADDRESS_PORTS } from '../kernel/tables.ts';
 import { TASK_COUNTERS, WAKEUP_SET } from '../kernel/traffic-rules.ts';
@@ -38,11 +37,6 @@ export type HostInputs = Readonly<{
   ingress: NetworkSlice | undefined;
   /** The index of each network's NAT address, by network id. */
   natIndexes: ReadonlyMap<string, number>;
-  /**
-   * Ids of the networks that can still have connections from a version that routed overlay subnets on the host. See
-   * `../kernel/legacy-flows.ts`.
-   */
-  legacy?: ReadonlySet<string>;
   egressLinks: readonly EgressLink[];
   /** Subnet for containers that have no networks. */
   egressPool: string;
@@ -128,11 +122,9 @@ export class HostPlan implements Plan<HostInputs> {
 /** Returns the inputs whose change requires a new plan. */
 function basisOf(settings: HostSettings, inputs: HostInputs): unknown[] {
   const { mtu, dataPathPort, blocksEgress, keptPorts } = settings;
-  const { networks, hosts, ingress, natIndexes, legacy } = inputs;
+  const { networks, hosts, ingress, natIndexes } = inputs;
   const basis: unknown[] = [mtu, dataPathPort, blocksEgress, keptPorts, hosts, ingress];
-  for (const network of networks) {
-    basis.push(network, natIndexes.get(network.id), legacy?.has(network.id));
-  }
+  for (const network of networks) basis.push(network, natIndexes.get(network.id));
   return basis;
 }
 
@@ -164,9 +156,8 @@ function writeEgressLinks(part: PartWriter, egressLinks: readonly EgressLink[]):
 }
 
 function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): void {
-  const { hostInner, networkInner, bits, version, rulePrefix } = family;
+  const { hostInner, networkInner, bits, version } = family;
   const egress = version === 4 ? egressSources(inputs) : [];
-  const legacy: string[] = [];
   const onAllAddresses = inputs.hostPorts.filter(({ binding }) => binding === undefined);
   part.address(`lo ${hostInner}/${bits}`);
   for (const [key, target] of hostPortTargets(portsOn(onAllAddresses, EGRESS_NETWORK), family)) {
@@ -179,24 +170,16 @@ function writeNetworks(part: PartWriter, family: Family, inputs: HostInputs): vo
     if (subnets.length === 0 || natIndex === undefined) continue;
     const link = networkLink(network.id);
     const nat = natAddress(family, natIndex);
-    const isLegacy = inputs.legacy?.has(network.id) === true;
-    const legacySubnets = isLegacy ? subnets : [];
     part.neighbour(`${link} ${networkInner}`, gatewayMac(network.id, 'network'));
     part.route(`main ${nat}`, via(networkInner, link));
-    for (const subnet of legacySubnets) {
-      part.route(`${LEGACY_TABLE} ${subnet}`, via(networkInner, link));
-      part.rule(`${rulePrefix}${LEGACY_RULE}`);
-      legacy.push(subnet);
-    }
     if (network.spec?.internal === true) part.element(family, 'closed', link);
-    else egress.push(`${nat}/${bits}`, ...legacySubnets);
-    for (const [key, target] of hostPortTargets(portsOn(onAllAddresses, network.id), family)) {
-      writePort(part, family, key, nat, isLegacy ? [target] : []);
+    else egress.push(`${nat}/${bits}`);
+    for (const [key] of hostPortTargets(portsOn(onAllAddresses, network.id), family)) {
+      writePort(part, family, key, nat);
     }
   }
   // nft lists a single address without its prefix length.
   for (const each of disjoint(egress)) part.element(family, 'egress', each.replace(`/${bits}`, ''));
-  for (const subnet of disjoint(legacy)) part.element(family, 'legacy', subnet);
 }
 
 /** A task keeps its address if the host gets another pool while the task runs. */
@@ -229,7 +212,7 @@ function writeService(
   family: Family,
   vip: ServiceVip,
   { keptPorts }: HostSettings,
-  { ingress, natIndexes, legacy }: HostInputs,
+  { ingress, natIndexes }: HostInputs,
 ): void {
   const natIndex = natIndexes.get(vip.networkId);
   if (ingress === undefined || natIndex === undefined) return;
@@ -239,13 +222,10 @@ function writeService(
       for (const set of ['held', WAKEUP_SET]) part.element(family, set, key);
     }
   }
-  const backends = backendsOf(ingress, vip.serviceId, family);
-  if (backends.length === 0) return;
-  const legacyBackends = legacy?.has(vip.networkId) ? backends : [];
-  for (const { key, targetPort } of publishedKeys(vip)) {
+  if (backendsOf(ingress, vip.serviceId, family).length === 0) return;
+  for (const { key } of publishedKeys(vip)) {
     if (keptPorts?.has(key)) continue;
-    const targets = legacyBackends.map(({ address }) => `${address} . ${targetPort}`);
-    writePort(part, family, key, natAddress(family, natIndex), targets);
+    writePort(part, family, key, natAddress(family, natIndex));
   }
   if (family.version !== 4) return;
   for (const { key, port, addresses } of loopbackKeys(vip)) {
@@ -261,9 +241,6 @@ function writePort(
   family: Family,
   key: string,
   nat: string,
-  legacyTargets: readonly string[],
 ): void {
   part.element(family, 'ports', key, `${nat} . ${key.split(' . ')[1]}`);
-  if (!key.startsWith('udp ')) return;
-  for (const target of legacyTargets) part.element(family, LEGACY_BACKENDS, `${key} . ${target}`);
 }

@@ -5,7 +5,6 @@ import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { diff, isEmpty, missingLinks, type StaleFlow, withoutLinks } from '../kernel/diff.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import { hasLegacyTable, isRoutedIn, LEGACY_TABLE } from '../kernel/legacy-flows.ts';
 import { createGatewayCommand, createVxlanCommand, tableTransactions } from '../kernel/render.ts';
 import { EMPTY_NAMESPACE, type LinkState, type NamespaceState } from '../kernel/state.ts';
 import { forwardedPorts } from '../kernel/tables.ts';
@@ -220,36 +219,20 @@ export class Namespaces {
   ): Promise<boolean> {
     const host = this.#host.state;
     if (host === undefined) return false;
-    // Until the managers' network state is known, leave an nftables table from an earlier Shoal version unchanged. The
-    // table keeps working, and migrating it requires that state.
-    if (view === undefined && hasLegacyTable(host)) return true;
     const networks = this.slices().map(({ network }) => network);
     const natIndexes = assignNatIndexes(networks, host.routes, settings.families[0]);
-    const applyNetworks = async (deferred: ReadonlySet<string>) => {
-      let good = true;
-      await inParallel([...this.#networks], async ([id, space]) => {
-        const inputs = {
-          slice: space.slice,
-          hosts: view?.hosts ?? NO_HOSTS,
-          locals: local.links(id),
-          hostPorts: portsOn(local.hostPorts, id),
-          natIndex: natIndexes.get(id) ?? 0,
-          isNatDeferred: deferred.has(id),
-        };
-        good = (await this.#applyNetwork(settings, space, inputs, view?.revision ?? 0)) && good;
-      });
-      return good;
-    };
-    // Migrate the networks that an earlier Shoal version routed on the host. This order loses no packets:
-    // 1. Each network's namespace starts to accept traffic for its NAT address.
-    // 2. The host starts to forward traffic to that address.
-    // 3. Each namespace starts to use that address as the source of outbound traffic.
-    const converting = new Set(
-      networks.filter((network) => isRoutedIn('main', host, network)).map(({ id }) => id),
-    );
-    const good = await applyNetworks(converting);
-    if (!(await this.#applyHost(settings, view, local, natIndexes))) return false;
-    return converting.size === 0 ? good : applyNetworks(new Set());
+    let good = true;
+    await inParallel([...this.#networks], async ([id, space]) => {
+      const inputs = {
+        slice: space.slice,
+        hosts: view?.hosts ?? NO_HOSTS,
+        locals: local.links(id),
+        hostPorts: portsOn(local.hostPorts, id),
+        natIndex: natIndexes.get(id) ?? 0,
+      };
+      good = (await this.#applyNetwork(settings, space, inputs, view?.revision ?? 0)) && good;
+    });
+    return (await this.#applyHost(settings, view, local, natIndexes)) && good;
   }
 
   /** Ends the UDP flows to the backends that `apply` has removed so far. Calls resolve in order, and never reject. */
@@ -440,15 +423,11 @@ export class Namespaces {
     if (state === undefined) return false;
     const slices = this.slices();
     const networks = slices.map(({ network }) => network);
-    const legacy = networks.filter(
-      (network) => isRoutedIn('main', state, network) || isRoutedIn(LEGACY_TABLE, state, network),
-    );
     let step = nextStep(this.#host, state, HostPlan, settings, {
       networks,
       hosts: view?.hosts ?? NO_HOSTS,
       ingress: slices.find(({ isIngress }) => isIngress),
       natIndexes,
-      legacy: new Set(legacy.map(({ id }) => id)),
       egressLinks,
       egressPool,
       hostPorts,

@@ -46,11 +46,6 @@ export type NetworkInputs = Readonly<{
   /** Host-mode ports of the tasks on this network. */
   hostPorts: readonly HostPort[];
   natIndex: number;
-  /**
-   * Set while an upgrade moves the network's routes off the host. The host cannot route the NAT address yet, so
-   * outbound traffic keeps the tasks' own source addresses.
-   */
-  isNatDeferred?: boolean;
 }>;
 
 /**
@@ -183,7 +178,7 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     if (!isIngress) for (const subnet of subnets) part.route(`main ${subnet}`, unassigned);
     for (const key of proxy?.diverted ?? []) part.element(family, DIVERTED_SET, key);
     for (const subnet of disjoint(subnets)) part.element(family, 'subnets', subnet);
-    if (!inputs.isNatDeferred) part.element(family, 'outbound', GATEWAY_LINK, nat);
+    part.element(family, 'outbound', GATEWAY_LINK, nat);
   }
 
   #writeLocalTasks(part: PartWriter, family: Family, { locals, hostPorts }: NetworkInputs): void {
@@ -326,8 +321,8 @@ function proxyLinkOf({ locals }: NetworkInputs): LocalLink | undefined {
 }
 
 /** Returns the inputs of the part for this host, in a form that `sameItems` can compare. */
-function localKeysOf({ locals, hostPorts, natIndex, isNatDeferred }: NetworkInputs): unknown[] {
-  const keys: unknown[] = [natIndex, isNatDeferred];
+function localKeysOf({ locals, hostPorts, natIndex }: NetworkInputs): unknown[] {
+  const keys: unknown[] = [natIndex];
   for (const { taskId, serviceId, address, address6, others = [], ...link } of locals) {
     keys.push(taskId, serviceId, address, address6, ...others);
     keys.push(link.counted, link.isInboundOnly, link.diverted);

@@ -38,7 +38,7 @@ type Path = {
   answeredBy?: Answer['from'] | undefined;
   /** The time at which the result of the latest probe was read. */
   readAtMs?: number;
-  /** Whether the host's responder is known to run. Older versions and hosts without tasks have none. */
+  /** Whether the host's responder is known to run. Hosts without tasks have none. */
   hasResponder: boolean;
   /** The numbers of the latest probes without any answer, and without the responder's while the host had heartbeats. */
   kernelMisses: number;

@@ -18,15 +18,15 @@ const MAX_PROBING_MANAGERS = 3;
 const OTHER_MANAGERS_DELAY_MS = 250;
 
 /**
- * Asks the managers in turn to connect to this node. Resolves to undefined if the managers' version does not support the
- * check. The only manager of a cluster counts as reachable, because no check could ever clear an earlier failure.
+ * Asks the managers in turn to connect to this node. The only manager of a cluster counts as reachable, because no
+ * check could ever clear an earlier failure.
  */
 export async function checkInbound(
   managers: readonly string[],
   identity: IdentitySource,
   own: InboundCheck,
   signal: AbortSignal,
-): Promise<boolean | undefined> {
+): Promise<boolean> {
   if (managers.length === 0) return true;
   let failure: unknown;
   for (const target of managers.slice(0, MAX_MANAGERS)) {
@@ -34,11 +34,10 @@ export async function checkInbound(
       return (await ask(target, identity, own, signal)).reachable;
     } catch (error) {
       signal.throwIfAborted();
-      if (!isShoalError(error, 'unimplemented')) failure = error;
+      failure = error;
     }
   }
-  if (failure !== undefined) throw failure;
-  return undefined;
+  throw failure;
 }
 
 /**

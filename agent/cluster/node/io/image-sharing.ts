@@ -187,10 +187,7 @@ export class ImageSharing {
     return [];
   }
 
-  /**
-   * Asks the managers which nodes have an image. Returns undefined if no manager answers. Managers of earlier
-   * versions do not support the call.
-   */
+  /** Asks the managers which nodes have an image. Returns undefined if no manager answers. */
   async #locate(
     request: LocateImageRequest,
     deadlineMs: number,

@@ -142,7 +142,7 @@ export class NodeStore {
     if (record === undefined) return undefined;
     if (!this.#isLoaded) {
       this.#remember(record);
-      // Earlier versions wrote no image policy marker, so write it now. Ignore a failure, because a full disk must not
+      // A crash after the write of `node.json` leaves the marker outdated. Ignore a failure, because a full disk must not
       // keep shoald from starting.
       await Promise.allSettled([this.#markPolicy(record)]);
     }

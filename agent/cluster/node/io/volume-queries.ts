@@ -1,4 +1,4 @@
-import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import { DispatcherService, type VolumeUsers } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import {
@@ -16,40 +16,36 @@ const MAX_FAILURES = 2;
 
 type Channel = ReturnType<typeof openChannel>;
 
-/** Returns those of the names that belong to cluster volumes. Managers that predate the call have none. */
-export async function clusterVolumeNames(
+/** Returns those of the names that belong to cluster volumes. */
+export function clusterVolumeNames(
   managers: readonly string[],
   identity: IdentitySource,
   names: readonly string[],
 ): Promise<readonly string[]> {
-  const matched = await askInTurn(managers, identity, async (channel) => {
+  return askInTurn(managers, identity, async (channel) => {
     const request = { names: [...names] };
     return (await unary(channel, DispatcherService.matchVolumeNames, request, OPTIONS)).names;
   });
-  return matched ?? [];
 }
 
 /** Returns the users of this node's copy of a local volume. Throws if no manager can report them. */
-export async function servicesOfVolume(
+export function servicesOfVolume(
   managers: readonly string[],
   identity: IdentitySource,
   volume: string,
 ): Promise<VolumeUsers> {
-  const users = await askInTurn(managers, identity, (channel) =>
+  return askInTurn(managers, identity, (channel) =>
     unary(channel, DispatcherService.listVolumeUsers, { volume }, USERS_OPTIONS),
   );
-  if (users !== undefined) return users;
-  throw new ShoalError('unimplemented', 'the managers run a version of Shoal before 0.4.0');
 }
 
-/** Returns the response of the first manager that has one, or undefined if all that respond predate the call. */
+/** Returns the response of the first manager that responds. */
 async function askInTurn<T>(
   managers: readonly string[],
   identity: IdentitySource,
   ask: (channel: Channel) => Promise<T>,
-): Promise<T | undefined> {
+): Promise<T> {
   const failures: unknown[] = [];
-  let hasOlderManager = false;
   for (const target of managers) {
     if (failures.length === MAX_FAILURES) break;
     const credentials = target.startsWith('unix:')
@@ -59,12 +55,10 @@ async function askInTurn<T>(
     try {
       return await ask(channel);
     } catch (error) {
-      if (isShoalError(error, 'unimplemented')) hasOlderManager = true;
-      else failures.push(error);
+      failures.push(error);
     } finally {
       channel.close();
     }
   }
-  if (hasOlderManager) return undefined;
   throw failures.at(-1) ?? new ShoalError('unavailable', 'no manager is known');
 }

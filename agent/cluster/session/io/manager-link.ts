@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { DispatcherService } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import {
@@ -67,23 +67,15 @@ export function managerLink(identity: IdentitySource): ManagerLink {
       channel.close();
     }
   };
-  /** Set if the local manager was left running by an older shoald and supports sessions only over gRPC. */
-  let isOldManager = false;
   const openLocal = (target: string): SessionStream => {
     const path = linkPathOf(target.slice(LOCAL.length));
     const link = new LinkClient(() => connect(path), { pingMs: LINK_PING_MS });
     const { send, responses } = link.bidi(DispatcherService.session);
-    return {
-      send,
-      messages: readLocal(responses, () => {
-        isOldManager = true;
-      }),
-      cancel: () => link.close(),
-    };
+    return { send, messages: responses, cancel: () => link.close() };
   };
   return {
     open(target) {
-      if (target.startsWith(LOCAL) && !isOldManager) return openLocal(target);
+      if (target.startsWith(LOCAL)) return openLocal(target);
       const channel = channelTo(target);
       const call = bidiStream(channel, DispatcherService.session);
       return {
@@ -124,16 +116,4 @@ export function managerLink(identity: IdentitySource): ManagerLink {
       channels.clear();
     },
   };
-}
-
-async function* readLocal<T>(
-  responses: AsyncIterable<T>,
-  unknown: () => void,
-): AsyncGenerator<T, void, void> {
-  try {
-    yield* responses;
-  } catch (error) {
-    if (isShoalError(error, 'unimplemented')) unknown();
-    throw error;
-  }
 }

@@ -22,7 +22,7 @@ export type ReporterDeps = Readonly<{
 const INTERVAL_MS = 2_000;
 /** DRBD tries to connect every 3 s. */
 const UNREACHABLE_MS = 15_000;
-/** Delays the repetition of a report that does not appear in the record. Managers before 0.6.0 never store one. */
+/** Delays the repetition of a report that does not appear in the record. */
 const REPEAT = { firstMs: INTERVAL_MS, lastMs: 60_000 };
 /** Each report is written to the Raft log, so the progress of a resync is reported in steps, or after a long time. */
 const PROGRESS = { steps: 10, minMs: 10_000, maxMs: 300_000 };

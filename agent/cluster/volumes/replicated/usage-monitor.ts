@@ -44,7 +44,7 @@ export class UsageMonitor {
   #progressAtMs = 0;
   /** The measurements of the last `RATE_WINDOW_MS`, oldest first. */
   #measurements: Measurement[] = [];
-  #reported = { wantedBytes: 0, atMs: Number.NEGATIVE_INFINITY };
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
   #isMeasuring = false;
 
   constructor(deps: MonitorDeps) {
@@ -77,10 +77,9 @@ export class UsageMonitor {
     if (!this.#isMeasuring) await within(clock, INTERVAL_MS, this.#measure(record.capacityBytes));
     const { usedBytes, wantedBytes } = this.#need(record.capacityBytes);
     const { usage } = record;
-    // An older manager drops `wantedBytes`.
-    const knownBytes = usage ? (usage.wantedBytes ?? this.#reported.wantedBytes) : 0;
+    const knownBytes = usage?.wantedBytes ?? 0;
     const changes = [usedBytes - (usage?.usedBytes ?? 0), wantedBytes - knownBytes];
-    const canDecrease = nowMs - this.#reported.atMs >= DECREASE_DELAY_MS;
+    const canDecrease = nowMs - this.#reportedAtMs >= DECREASE_DELAY_MS;
     const isNews = changes.some((change) => change > 0 || (change < 0 && canDecrease));
     if (!isNews && isStalled === (usage?.isStalled ?? false)) return;
     const report = { nodeId, usedBytes, wantedBytes, isStalled };
@@ -88,7 +87,7 @@ export class UsageMonitor {
       { volumeId, epoch: record.epoch, kind: 'usage', error: '', usage: report },
       signal,
     );
-    this.#reported = { wantedBytes, atMs: nowMs };
+    this.#reportedAtMs = nowMs;
   }
 
   #need(capacityBytes: number): Readonly<{ usedBytes: number; wantedBytes: number }> {

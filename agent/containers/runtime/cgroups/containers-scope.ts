@@ -30,8 +30,8 @@ export function inContainersScope(argv: readonly string[]): [string, ...string[]
 }
 
 /**
- * Returns the parent cgroup for containers, given the contents of containerd's /proc/PID/cgroup. A containerd left
- * running by an earlier version is not in a scope. Its containers use `PLAIN_PARENT` until it restarts.
+ * Returns the parent cgroup for containers, given the contents of containerd's /proc/PID/cgroup. It is
+ * `PLAIN_PARENT` if containerd does not run in the scope.
  */
 export function containersParent(cgroups: string): string {
   const group = /^0::(.*)$/m.exec(cgroups)?.[1] ?? '';

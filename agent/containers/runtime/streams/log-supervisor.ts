@@ -88,7 +88,7 @@ export class LogSupervisor {
     signal.addEventListener('abort', watch.close, { once: true });
     try {
       const helper = await watch.process;
-      if (signal.aborted || helper === 'outdated') return;
+      if (signal.aborted) return;
       if (helper === 'absent') {
         log.warn('container log helper is not running: restart the container to resume logging', {
           id,

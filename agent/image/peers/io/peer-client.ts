@@ -118,7 +118,7 @@ export class PeerClient implements Peers {
 
   /**
    * Fetches the signatures of an image from another host. `ticket` is a manager's authorization to read the image.
-   * Manager nodes need no ticket and pass an empty one. Hosts that run older versions return no signatures.
+   * Manager nodes need no ticket and pass an empty one.
    */
   async signatures(
     address: string,

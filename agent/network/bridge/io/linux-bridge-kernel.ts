@@ -17,7 +17,6 @@ import {
   BRIDGE_LINKS,
   CONTAINER_NAMESPACE_PREFIX,
   isOwnBridge,
-  LEGACY_DNS_ADDRESS,
 } from '../names.ts';
 import { parseHostState, parseLinks } from '../state.ts';
 
@@ -43,7 +42,6 @@ export class LinuxBridgeKernel implements BridgeKernel {
 
   async prepare(): Promise<void> {
     await this.#kernel.prepareHost();
-    await this.undo([`addr del ${LEGACY_DNS_ADDRESS}/32 dev lo`]);
   }
 
   async read(): Promise<HostState> {
@@ -131,7 +129,7 @@ export class LinuxBridgeKernel implements BridgeKernel {
 const isNamedByUser = (bridge: string) => !isOwnBridge(bridge);
 
 function linksOf(patterns: readonly string[]): ManagedLinks {
-  return { patterns, legacyDnsAddress: LEGACY_DNS_ADDRESS, of: 'containers' };
+  return { patterns, of: 'containers' };
 }
 
 const NO_CHANGES: Changes = {

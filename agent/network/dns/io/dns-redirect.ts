@@ -8,7 +8,6 @@ import { onNftablesChange, openSockets, systemError } from '../../kernel/io/name
 import { errnoOf } from '../../kernel/netlink.ts';
 import {
   type ListenerPorts,
-  legacyRouteReplacement,
   redirectTransaction,
   tableRequest,
 } from '../redirect.ts';
@@ -106,20 +105,6 @@ export class DnsRedirect {
   #warn(error: unknown): void {
     const { netnsPath, log } = this.#deps;
     log.warn('cannot restore the DNS rules of a container', { netnsPath, error: messageOf(error) });
-  }
-}
-
-/**
- * Earlier Shoal versions routed 127.0.0.11 out of the container. Replaces that route with a local one, and reports
- * whether the container was started by such a version. Closes the route socket `fd`.
- */
-export async function convertLegacyRoute(fd: number): Promise<boolean> {
-  try {
-    const errno = await request(fd, legacyRouteReplacement());
-    if (errno !== 0 && errno !== NOT_FOUND) throw systemError('replace the DNS route', errno);
-    return errno === 0;
-  } finally {
-    await closeAsync(fd);
   }
 }
 

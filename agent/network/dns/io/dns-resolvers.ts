@@ -1,5 +1,4 @@
 import { closeSync, existsSync, statSync } from 'node:fs';
-import { finishAll } from '../../../../shared/async/finish-all.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -9,7 +8,7 @@ import { CONTAINER_NAMESERVER, NETNS_DIR } from '../../model/names.ts';
 import type { NameSource } from '../directory.ts';
 import { containerUpstreams } from '../upstreams.ts';
 import { DnsForwarder } from './dns-forwarder.ts';
-import { convertLegacyRoute, DnsRedirect } from './dns-redirect.ts';
+import { DnsRedirect } from './dns-redirect.ts';
 import { DnsServer } from './dns-server.ts';
 import { keepSockets, type Listeners, takeKeptSockets } from './socket-keeper.ts';
 
@@ -147,37 +146,30 @@ export class DnsResolvers {
     this.stopAll();
   }
 
-  #openSockets(netnsPath: string, inode: number): readonly [number, number, ...Listeners] {
-    const netlink = ['netfilter', 'route'] as const;
+  #openSockets(netnsPath: string, inode: number): readonly [number, ...Listeners] {
     const kept = this.#kept.get(inode);
     if (kept === undefined)
-      return openSockets(netnsPath, [...netlink, 'udp-listener', 'tcp-listener'], LISTENER);
-    const opened = openSockets(netnsPath, netlink);
+      return openSockets(netnsPath, ['netfilter', 'udp-listener', 'tcp-listener'], LISTENER);
+    const opened = openSockets(netnsPath, ['netfilter']);
     this.#kept.delete(inode);
     return [...opened, ...kept];
   }
 
   #create(client: string, netnsPath: string, inode: number): Resolver {
     const { clock, random, log, onLookup } = this.#options;
-    const [netfilter, route, udp, tcp] = this.#openSockets(netnsPath, inode);
-    const container = { netnsPath, isLegacy: false };
+    const [netfilter, udp, tcp] = this.#openSockets(netnsPath, inode);
     const server = new DnsServer({
       client,
       names: this.#names,
       forwarder: this.#forwarder,
-      upstreamsOf: (answer) => containerUpstreams(answer, container),
+      upstreamsOf: (answer) => containerUpstreams(answer, netnsPath),
       onLookup: onLookup && ((name, isFound) => onLookup(client, name, isFound)),
       clock,
       random,
       log,
     });
     const redirect = new DnsRedirect({ netnsPath, netfilter, clock, log });
-    const ready = finishAll([
-      server.listen({ fd: udp }, { fd: tcp }).then((ports) => redirect.install(ports)),
-      convertLegacyRoute(route).then((isLegacy) => {
-        container.isLegacy = isLegacy;
-      }),
-    ]).then(() => undefined);
+    const ready = server.listen({ fd: udp }, { fd: tcp }).then((ports) => redirect.install(ports));
     return { inode, listeners: [udp, tcp], server, redirect, ready };
   }
 }

@@ -17,7 +17,6 @@ import {
 import { type Changes, diff, isEmpty, type StaleFlow } from '../diff.ts';
 import { OVERLAY_LINKS } from '../firewalls.ts';
 import type { ContainerScript, Counters, Kernel, Namespace } from '../kernel.ts';
-import { LEGACY_RULE, LEGACY_TABLE } from '../legacy-flows.ts';
 import { type Dump, parseCounters, parseHost, parseNetwork } from '../parse.ts';
 import type { NamespaceState } from '../state.ts';
 import { ruleCount, type TableShape } from '../tables.ts';
@@ -25,8 +24,6 @@ import { routingDigest, rulesetGeneration } from './change-detection.ts';
 import { deleteUdpFlows } from './delete-udp-flows.ts';
 import { allowInFirewalls, removeFromFirewalls } from './firewalls.ts';
 import type { HostForwarding } from './forwarding.ts';
-import { removeOldHistory } from './nft-history.ts';
-import { exemptNarrowerRoutes, pinFlows } from './pin-flows.ts';
 import { run } from './run.ts';
 import { IpShell, type LineError, lineErrors, NftReader, NftShell, ScriptShell } from './shells.ts';
 
@@ -51,10 +48,8 @@ export class LinuxKernel implements Kernel {
   readonly #shells = new Map<Namespace, Shells>();
   readonly #baselines = new Map<string, Baseline>();
   readonly #scripts: ScriptShell;
-  readonly #closing = new AbortController();
   /** Two concurrent changes of a firewall could insert the same rule twice. */
   readonly #firewallChanges = new Limiter(1);
-  #cleanedUp: Promise<void> | undefined;
 
   constructor(deps: { clock: Clock; log: Log; forwarding: HostForwarding; families?: Families }) {
     this.#families = deps.families ?? [IPV4, IPV6];
@@ -66,8 +61,6 @@ export class LinuxKernel implements Kernel {
 
   async prepareHost(): Promise<void> {
     await this.#forwarding.prepare();
-    // Remove the nft history file left by earlier Shoal versions in the background, because the file can be large.
-    this.#cleanedUp ??= removeOldHistory(this.#closing.signal, this.#log);
   }
 
   allowInFirewalls(links = OVERLAY_LINKS): Promise<readonly string[]> {
@@ -119,9 +112,6 @@ export class LinuxKernel implements Kernel {
       for (const link of links) {
         // Allow published ports on 127.0.0.1. The rules in tables.ts restrict this.
         await writeSetting(`ipv4/conf/${link}/route_localnet`, '1');
-        // Make reverse path filtering use the packet mark. Connections that were opened before an upgrade are routed by
-        // their mark (see ../legacy-flows.ts).
-        await writeSetting(`ipv4/conf/${link}/src_valid_mark`, '1');
         if (ipv6) await writeSetting(`ipv6/conf/${link}/disable_ipv6`, '0');
       }
       if (ipv6 && (await this.#forwarding.enableIpv6())) await this.allowInFirewalls();
@@ -232,20 +222,7 @@ export class LinuxKernel implements Kernel {
     if (namespace !== undefined) this.#expect(namespace, changes, transactions.length);
     await this.#runIp(namespace, changes.before, 'file-exists');
     check(changes.forwarding, await bridge.run(changes.forwarding), 'no-such-file');
-    const { pinned = [] } = changes;
-    // The new nftables table starts to mark connections immediately, so add all routes for marked packets before
-    // applying it.
-    for (const subnet of pinned) {
-      // As in `#pin`, a failure must not prevent the conversion.
-      await exemptNarrowerRoutes(subnet).catch((error: unknown) => {
-        this.#log.warn('failed to preserve the host routes inside an overlay subnet', {
-          subnet,
-          error: messageOf(error),
-        });
-      });
-    }
     for (const transaction of transactions) await nft.apply(transaction);
-    await this.#pin(pinned);
     await this.#runIp(namespace, changes.after, 'network-object-missing');
   }
 
@@ -268,22 +245,6 @@ export class LinuxKernel implements Kernel {
       });
     }
     return baseline;
-  }
-
-  /**
-   * Marks the open connections to subnets that are leaving the host's main routing table. A failure interrupts those
-   * connections, but is only logged, because the routes must still be migrated.
-   */
-  async #pin(subnets: readonly string[]): Promise<void> {
-    if (subnets.length === 0) return;
-    this.#log.info('removing overlay subnets from the routing table of the host', {
-      subnets: subnets.join(' '),
-    });
-    await pinFlows(subnets).catch((error: unknown) => {
-      this.#log.warn('failed to preserve established task connections', {
-        error: messageOf(error),
-      });
-    });
   }
 
   /** Runs `ip -batch` commands. Commands with the `-6` prefix go to a separate `ip -6` process. */
@@ -320,16 +281,10 @@ export class LinuxKernel implements Kernel {
       ...this.#families.map(({ hostInner, bits }) => `addr del ${hostInner}/${bits} dev lo`),
     ];
     check(lines, await ip.run(lines), 'network-object-missing');
-    // Remove the routing rule and table that an upgrade may have added (see ../legacy-flows.ts). Most hosts have
-    // neither, so ignore the exit status.
-    const legacy = `rule del ${LEGACY_RULE}\nroute flush table ${LEGACY_TABLE}\n`;
-    for (const family of ['-4', '-6']) await run('ip', [family, '-force', '-batch', '-'], legacy);
     await removeFromFirewalls(OVERLAY_LINKS);
   }
 
   async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#cleanedUp;
     await Promise.all([
       this.#scripts.close(),
       ...[...this.#shells.keys()].map((namespace) => this.#closeShells(namespace)),

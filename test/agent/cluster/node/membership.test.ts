@@ -226,8 +226,8 @@ test('a worker without paths stays in the cluster with a warning', async (t) => 
   t.deepEqual([result, state], ['this node receives no tasks yet: allow UDP port 4788', 'active']);
 });
 
-test('a failed join names the entry that older managers keep', async (t) => {
-  const cancelJoin = () => Promise.reject(new Error('unimplemented'));
+test('a failed join that cannot be canceled names the node to remove', async (t) => {
+  const cancelJoin = () => Promise.reject(new Error('unavailable'));
   const { result } = await joinWithoutPaths('manager', { cancelJoin });
   t.regex(result ?? '', /port 4788\. .*"shoal node rm --force n{25}"/);
 });

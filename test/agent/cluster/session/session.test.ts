@@ -341,7 +341,6 @@ test('a new session asks to resume its topics, unless their state is unknown', a
   const frame = { topic: 'hosts', kind: TopicFrame_Kind.SNAPSHOT };
   const resumable = { resumeToken: 'token', frames: [frame] };
   t.deepEqual(await helloAfter(resumable), { resumeToken: 'token', held: ['hosts'] });
-  t.deepEqual(await helloAfter(undefined), { resumeToken: '', held: [] }, 'an older manager');
   await helloAfter(resumable);
   const malformed = { resumeToken: 'next', frames: [{ ...frame, records: Buffer.from([4]) }] };
   t.like(await helloAfter(malformed), { resumeToken: '' });

@@ -36,18 +36,17 @@ function restored(saved: Assignments | undefined): string | undefined {
   return `${set.revision}: ${names.join(' ')}`;
 }
 
-test('appended changes are restored, also by versions that decode the file as one message', async (t) => {
+test('appended changes are restored', async (t) => {
   const { path, file } = temporaryFile(t);
   await file.save(hosts(1, { a: 'a1', b: 'b1' }));
   t.true(await file.append(hosts(2, { a: undefined, c: 'c2' })));
   t.true(await file.append(hosts(3, { b: 'b3' })));
   t.is(restored(await assignmentFile(path).load()), '3: b3 c2');
-  t.is(restored(Assignments.decode(readFileSync(path))), '3: b3 c2');
 });
 
-test('a file of an earlier version is read, and is rewritten before anything is appended', async (t) => {
+test('the file of a previous process is read, and is rewritten before anything is appended', async (t) => {
   const { path, file } = temporaryFile(t);
-  writeFileSync(path, Assignments.encode(hosts(1, { a: 'a1' })).finish());
+  await assignmentFile(path).save(hosts(1, { a: 'a1' }));
   t.is(restored(await file.load()), '1: a1');
   t.false(await file.append(hosts(2, { b: 'b2' })));
 });

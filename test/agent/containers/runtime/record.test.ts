@@ -21,19 +21,6 @@ test('a container configuration round-trips through storage, and foreign records
   t.is(decodeConfig(new TextEncoder().encode('nonsense')), undefined);
 });
 
-test('a volume subpath is recovered from an older record that has only the source path', (t) => {
-  const volume = { type: 'volume', name: 'v', target: '/x', readOnly: false, driver: '' } as const;
-  const mounts = [
-    { ...volume, source: '/s/v/_data/a/b' },
-    { ...volume, source: '/s/v/_data' },
-  ];
-  const decoded = decodeConfig(encodeConfig(containerConfig('true', { mounts })));
-  t.deepEqual(decoded?.mounts, [
-    { ...volume, source: '/s/v/_data/a/b', subpath: 'a/b' },
-    mounts[1],
-  ]);
-});
-
 test('a container stays in the cgroup that its spec names', (t) => {
   const spec = {
     annotations: { cgroupsPath: '/of/a/user' },

@@ -191,7 +191,7 @@ test('a task that is only on internal networks does not use the servers of the h
   };
   t.deepEqual(external('t6'), { kind: 'no-name' });
   t.deepEqual(external('t6', true), { kind: 'forward' });
-  t.deepEqual(external('both'), { kind: 'forward', nameservers: ['10.89.0.2'], isInternal: true });
+  t.deepEqual(external('both'), { kind: 'forward', nameservers: ['10.89.0.2'] });
 });
 
 test('tasks with the same address on different networks see their own names', (t) => {

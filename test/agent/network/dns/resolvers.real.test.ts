@@ -188,22 +188,20 @@ test.serial('the servers of --dns are queried from the namespace of each contain
 });
 
 test.serial(
-  'running containers keep resolving names after a restart, also those of an earlier version',
+  'running containers keep resolving names after a restart',
   async (t) => {
-    const legacy = await run('legacy', 'open', ['127.0.0.1']);
+    const flushed = await run('flushed', 'open');
     const busy = await run('busy', 'open');
-    await startUpstream(`/run/netns/${host.netns}`, '192.0.2.99');
     await host.crash();
-    await inside(legacy.netns, 'nft', 'flush', 'ruleset');
-    await inside(legacy.netns, 'ip', 'route', 'add', '127.0.0.11', 'dev', 'eth0', 'table', 'local');
+    await inside(flushed.netns, 'nft', 'flush', 'ruleset');
     // The server's usual port is taken when the daemon comes back.
     await startUpstream(busy.netns, '192.0.2.98', 1013);
     for (let restarts = 0; restarts < 2; restarts++) {
       await host.crash();
       await restartDaemon();
       for (const transport of ['udp', 'tcp'] as const) {
-        t.deepEqual(await lookup(legacy.netns, 'busy', transport), [busy.address]);
-        t.deepEqual(await lookup(legacy.netns, 'example.test', transport), ['192.0.2.99']);
+        t.deepEqual(await lookup(flushed.netns, 'busy', transport), [busy.address]);
+        t.deepEqual(await lookup(flushed.netns, 'example.test', transport), ['192.0.2.1']);
         t.deepEqual(await lookup(busy.netns, 'example.test', transport), ['192.0.2.1']);
         t.deepEqual(await lookup(task, 'monitoring_node-exporter-25', transport), ['10.0.1.25']);
       }

@@ -144,13 +144,10 @@ nameserver 10.0.0.3
   t.deepEqual(hostUpstreams(''), []);
 });
 
-test('containerUpstreams() uses the host only for loopback servers of a legacy container', (t) => {
+test('containerUpstreams() queries all servers from the container, and omits the embedded one', (t) => {
   const answer = { kind: 'forward', nameservers: ['127.0.0.11', '127.0.0.1', '10.0.0.2'] } as const;
-  const paths = (isLegacy: boolean, more = {}) =>
-    containerUpstreams({ ...answer, ...more }, { netnsPath: 'own', isLegacy })?.map(
-      ({ netnsPath = 'host' }) => netnsPath,
-    );
-  t.deepEqual(paths(false), ['own', 'own']);
-  t.deepEqual(paths(true), ['host', 'own']);
-  t.deepEqual(paths(true, { isInternal: true }), ['own', 'own']);
+  t.deepEqual(containerUpstreams(answer, 'own'), [
+{ address: '127.0.0.1', netnsPath: 'own' },
+{ address: '10.0.0.2', netnsPath: 'own' },
+]);
 });

@@ -1,9 +1,8 @@
 import test from 'ava';
 import { parseDump } from '../../../../agent/network/kernel/conntrack.ts';
-import { isLegacyConnection } from '../../../../agent/network/kernel/legacy-flows.ts';
 import { attribute, message, NLA_NESTED } from '../../../../agent/network/kernel/netlink.ts';
 import { parseSockets } from '../../../../agent/network/kernel/tcp-sockets.ts';
-import { parseCidr } from '../../../../shared/model/network/cidr.ts';
+import { parseIp } from '../../../../shared/model/network/cidr.ts';
 import fc from '../../../support/properties.ts';
 
 const [TCP, UDP] = [6, 17];
@@ -26,22 +25,18 @@ const entry = (protocol: number, source: string, destination: string, server = d
     ...tuple(2, protocol, server, source),
   ]);
 
-test('connections from or to a task are legacy connections, but not UDP to a hidden server', (t) => {
+test('parseDump() returns the protocol and the translated destination of each connection', (t) => {
   const dump = [
-    ...entry(UDP, '10.0.0.5', '192.0.2.9'),
     ...entry(UDP, '192.0.2.9', '192.0.2.1', '10.0.0.5'),
-    ...entry(TCP, '192.0.2.1', '10.0.0.5'),
-    ...entry(UDP, '192.0.2.1', '10.0.0.2'),
-    ...entry(TCP, '192.0.2.1', '192.0.2.9'),
+    ...entry(TCP, '192.0.2.1', '10.0.0.6'),
     ...message(3, 0, [0, 0, 0, 0]),
   ];
-  const { items: connections, isDone } = parseDump(Uint8Array.from(dump));
-  const subnets = ['10.0.0.0/24'].flatMap((subnet) => parseCidr(subnet) ?? []);
+  const { items, isDone } = parseDump(Uint8Array.from(dump));
   t.true(isDone);
-  t.deepEqual(
-    connections.map((connection) => isLegacyConnection(connection, subnets)),
-    [true, true, true, false, false],
-  );
+  t.like(items, [
+    { isUdp: true, reply: { source: parseIp('10.0.0.5') } },
+    { isTcp: true, reply: { source: parseIp('10.0.0.6') } },
+  ]);
 });
 
 test('parseDump() terminates on a damaged message and returns at most its one entry', (t) => {

@@ -118,7 +118,6 @@ const worlds = fc
         egressPool: '172.26.0.0/16',
         hostPorts,
         natIndexes: NAT_INDEXES,
-        legacy: new Set(wired % 3 === 0 ? [INGRESS] : []),
       }),
     };
   });
@@ -309,31 +308,23 @@ test('diff() flushes the UDP flows of a port that gets a host address, or loses 
   t.deepEqual(diff(restricted, restricted, 'vx').cut, []);
 });
 
-test('diff() flushes exactly the backends that are in no slot any more, also in a table of an earlier version', (t) => {
+test('diff() flushes exactly the backends that are in no slot any more', (t) => {
   const slots = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { maxLength: 6 });
-  const stateOf = (map: string, backends: string[]): NamespaceState => {
+  const stateOf = (backends: string[]): NamespaceState => {
     const table = {
       fingerprint: map.length,
       sets: new Map(),
-      slots: new Map([[`${map} vip`, backends]]),
+      slots: new Map([['slots vip', backends]]),
     };
     return { ...EMPTY_NAMESPACE, table };
   };
   fc.assert(
-    fc.property(fc.constantFrom('slots', 'm16'), slots, slots, (map, before, after) => {
-      const { cut } = diff(stateOf(map, before), stateOf('slots', after), 'vx');
+    fc.property(slots, slots, (before, after) => {
+      const { cut } = diff(stateOf(before), stateOf(after), 'vx');
       const removed = [...new Set(before)].filter((backend) => !after.includes(backend));
       t.deepEqual(cut.map(({ backend }) => backend).sort(), removed.sort());
     }),
   );
-});
-
-test('diff() flushes no flows when a forwarded UDP port only gains a legacy backend', (t) => {
-  const withBackends = (...keys: string[]): NamespaceState => {
-    const sets = new Map([['legacybackends', new Map(keys.map((key) => [key, '']))]]);
-    return { ...EMPTY_NAMESPACE, table: { fingerprint: 1, sets, slots: new Map() } };
-  };
-  t.deepEqual(diff(withBackends(), withBackends('udp . 53 . 10.0.0.5 . 53'), 'vx').cut, []);
 });
 
 test('diff() adds routes before the maps that refer to them, and removes them afterwards', (t) => {

@@ -142,11 +142,9 @@ test('an accepting chain is left unchanged, but a chain that ends in a reject ge
   }
 });
 
-test('input chains need no rules, and those of earlier versions are removed', (t) => {
-  const text = chain('drop', 'iifname "sw-*" ip daddr 169.254.64.1 accept # handle 4');
+test('input chains need no rules', (t) => {
   t.deepEqual(allowCommands([{ ...INPUT, policy: 'drop' }]), []);
   t.deepEqual(firewallWarnings([{ ...INPUT, family: 'inet', policy: 'drop' }]), []);
-  t.deepEqual(revokeCommands([{ ...INPUT, text }]), ['delete rule ip filter INPUT handle 4']);
 });
 
 test('ip6tables gets its own rules', (t) => {
@@ -193,7 +191,6 @@ test('links that are in no firewalld zone are added to the trusted zone', (t) =>
   const firewalld = { ...FORWARD, family: 'inet', table: 'firewalld' };
   const own = {
     patterns: ['shoal*', 'br-own'],
-    legacyDnsAddress: '169.254.65.1',
     of: 'containers',
   };
   t.deepEqual(linksInZones([firewalld], own), { zoned: [], zoneless: ['shoal+', 'br-own'] });

@@ -157,10 +157,9 @@ test('table elements are parsed into the notation that created them', (t) => {
           },
         },
         { map: { name: 'slots', elem: [[{ concat: ['10.78.0.2', 3] }, '10.78.0.11']] } },
-        // A map of an earlier version.
         {
           map: {
-            name: 'm64',
+            name: 'pslots',
             elem: [[{ concat: ['tcp', 80, 63] }, { concat: ['10.78.0.11', 8080] }]],
           },
         },
@@ -183,7 +182,7 @@ test('table elements are parsed into the notation that created them', (t) => {
   ]);
   t.is(table?.slots.get('slots 10.78.0.2')?.[3], '10.78.0.11');
   t.is(table?.slots.get('slots 10.78.0.2')?.[2], '');
-  t.is(table?.slots.get('m64 tcp . 80')?.[63], '10.78.0.11 . 8080');
+  t.is(table?.slots.get('pslots tcp . 80')?.[63], '10.78.0.11 . 8080');
 });
 
 test('a table with a slot number that no service can have counts as a different table', (t) => {

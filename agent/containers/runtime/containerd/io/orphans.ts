@@ -99,7 +99,7 @@ export async function cleanUpTask(bundle: Bundle, owner: TaskOwner): Promise<voi
   const options = { timeoutMs: TIMEOUT_MS, env: { PATH: `${process.env.PATH}:/usr/sbin:/sbin` } };
   // Errors from the following `delete` and `umount` commands are ignored, because there may be nothing to clean up.
   const remove = ['--root', owner.root, 'delete', '--force', id];
-  // Use the OCI runtime that containerd recorded, because containers from an earlier version may use a different one.
+  // Use the OCI runtime that containerd recorded, because the setting can have changed since the container was created.
   const command = readTextOrEmpty(join(path, 'runtime')).trim() || owner.command;
   await runChecked(command, remove, options).catch(() => undefined);
   await runChecked('umount', ['-l', join(path, 'rootfs')], options).catch(() => undefined);

@@ -66,7 +66,7 @@ export class Attachment implements AttachedStreams {
     if (failure !== undefined) {
       throw new ShoalError(
         'failed-precondition',
-        'cannot attach to a container that was started by Shoal 0.1.0: restart the container',
+        'cannot attach to the container, because its log helper has no socket: restart the container',
         { cause: failure },
       );
     }

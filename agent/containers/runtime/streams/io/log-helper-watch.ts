@@ -14,11 +14,8 @@ const FINISHED = 3;
 export type LogHelperProcess = Readonly<{ pid: number; input: number }>;
 
 export type LogHelperWatch = Readonly<{
-  /**
-   * Resolves with the log helper's process. `absent` means that no helper responds. `outdated` means that the helper is
-   * from an earlier Shoal version and cannot be monitored.
-   */
-  process: Promise<LogHelperProcess | 'absent' | 'outdated'>;
+  /** Resolves with the log helper's process. `absent` means that no helper responds. */
+  process: Promise<LogHelperProcess | 'absent'>;
   /**
    * Resolves when the connection closes. `died` means that the log helper exited before the container's output ended.
    */
@@ -39,7 +36,7 @@ export function connectToLogHelper(dir: string): Socket {
 
 /** Opens an idle connection to a log helper. The kernel closes it when the helper exits, so nothing is polled. */
 export function watchLogHelper(directory: string): LogHelperWatch {
-  const process = Promise.withResolvers<LogHelperProcess | 'absent' | 'outdated'>();
+  const process = Promise.withResolvers<LogHelperProcess | 'absent'>();
   const end = Promise.withResolvers<'finished' | 'died'>();
   const frames = new FrameReader();
   const socket = connectToLogHelper(directory);
@@ -48,8 +45,8 @@ export function watchLogHelper(directory: string): LogHelperWatch {
     for (const { stream, data } of frames.push(bytes)) {
       if (stream === FINISHED) end.resolve('finished');
       if (stream !== GREETING) continue;
-      const [, pid, input] = Buffer.from(data).toString().split(' ').map(Number);
-      process.resolve(pid === undefined || input === undefined ? 'outdated' : { pid, input });
+      const [, pid = 0, input = -1] = Buffer.from(data).toString().split(' ').map(Number);
+      process.resolve({ pid, input });
       socket.unref();
     }
   });

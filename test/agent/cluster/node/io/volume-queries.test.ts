@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import {
-  clusterVolumeNames,
   servicesOfVolume,
 } from '../../../../../agent/cluster/node/io/volume-queries.ts';
 import { DispatcherService } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -16,12 +15,11 @@ const identity = new IdentityHolder(
   issueIdentity(createRootCa(), 'n'.repeat(25), 'manager', 'c'.repeat(25)),
 );
 
-/** Starts a local manager and returns its address. Without `services`, the manager predates the queries. */
-async function startManager(t: ExecutionContext, services?: string[]): Promise<string> {
+/** Starts a local manager and returns its address. */
+async function startManager(t: ExecutionContext, services: string[]): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'shoal-queries-'));
   const server = new RpcServer({ identity });
   const { listVolumeUsers } = DispatcherService;
-  if (services !== undefined)
     server.serve({ listVolumeUsers }, { listVolumeUsers: handleUnary(() => ({ services })) });
   const path = join(directory, 'manager.sock');
   await server.listenLocal(path);
@@ -32,12 +30,9 @@ async function startManager(t: ExecutionContext, services?: string[]): Promise<s
   return `unix://${path}`;
 }
 
-test('servicesOfVolume() skips older managers, and fails if there is no other', async (t) => {
-  const [older, current] = [await startManager(t), await startManager(t, ['db'])];
-  t.like(await servicesOfVolume([older, older, current], identity, 'rows'), { services: ['db'] });
-  await t.throwsAsync(servicesOfVolume([older], identity, 'rows'), { message: /before 0\.4\.0/ });
-});
-
-test('clusterVolumeNames() finds no cluster volume on older managers', async (t) => {
-  t.deepEqual(await clusterVolumeNames([await startManager(t)], identity, ['rows']), []);
+test('servicesOfVolume() skips a manager that is down, and fails if there is no other', async (t) => {
+  const manager = await startManager(t, ['db']);
+  const down = `${manager}.missing`;
+  t.like(await servicesOfVolume([down, manager], identity, 'rows'), { services: ['db'] });
+  await t.throwsAsync(servicesOfVolume([down], identity, 'rows'), { code: 'unavailable' });
 });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { managerLink } from '../../../../../agent/cluster/session/io/manager-link.ts';
-import { isShoalError, ShoalError } from '../../../../../shared/errors.ts';
+import { ShoalError } from '../../../../../shared/errors.ts';
 import {
   type AgentMessage,
   AttachNetworkRequest,
@@ -11,11 +11,8 @@ import {
   DispatcherService,
   ManagerMessage,
 } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
-import { silentLog } from '../../../../../shared/log.ts';
 import { IdentityHolder } from '../../../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../../../shared/pki/io/x509.ts';
-import { LinkServer } from '../../../../../shared/rpc/io/link-server.ts';
-import { linkPathOf, listenAt } from '../../../../../shared/rpc/io/link-socket.ts';
 import { handleBidi, handleUnary, RpcServer } from '../../../../../shared/rpc/io/server.ts';
 import { issueIdentity } from '../../../../support/identity.ts';
 
@@ -79,16 +76,6 @@ const ACK = { message: { $case: 'ack', value: { sequence: 7 } } };
 
 test("a session with this host's manager carries messages both ways", async (t) => {
   const { beat } = await start(t);
-  t.like(await beat(), ACK);
-});
-
-test('an older manager without link sessions is reached over gRPC', async (t) => {
-  const { path, beat } = await start(t);
-  const old = new LinkServer(silentLog);
-  const caller = { nodeId: 'me', role: 'manager', clusterId: 'c', local: true } as const;
-  const listener = await listenAt(linkPathOf(path), (socket) => old.accept(socket, () => caller));
-  t.teardown(() => listener.close());
-  t.true(isShoalError(await t.throwsAsync(beat()), 'unimplemented'));
   t.like(await beat(), ACK);
 });
 

@@ -9,7 +9,7 @@ const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 
 /** Monitors an empty volume of 1 GiB. */
-function start(t: ExecutionContext, diskFreeBytes = 0, isOlderManager = false) {
+function start(t: ExecutionContext, diskFreeBytes = 0) {
   const [clock, stop] = [new ManualClock(), new AbortController()];
   const record = Replication.fromPartial({ sizeBytes: GIB, capacityBytes: GIB });
   const device = { inFlight: 0, reads: 0, writes: 0, usedBytes: 0, hangs: false, reports: 0 };
@@ -26,7 +26,7 @@ function start(t: ExecutionContext, diskFreeBytes = 0, isOlderManager = false) {
     mounted: () => record,
     diskFreeBytes: () => diskFreeBytes,
     async propose({ usage }) {
-      record.usage = usage && isOlderManager ? { ...usage, wantedBytes: undefined } : usage;
+      record.usage = usage;
       device.reports++;
       return { accepted: true, reason: '' };
     },
@@ -80,8 +80,8 @@ for (const [diskGib, usedMib, growthSeconds] of [
   });
 }
 
-test('a use that varies around a step, or a manager that drops the margin, causes few reports', async (t) => {
-  const { clock, device } = start(t, 20 * GIB, true);
+test('a use that varies around a step causes few reports', async (t) => {
+  const { clock, device } = start(t, 20 * GIB);
   device.usedBytes = 0.65 * GIB - MIB / 2;
   for (let second = 0; second < 60; second++) {
     device.usedBytes += second % 2 === 0 ? MIB : -MIB;

@@ -15,7 +15,7 @@ for (const [where, cgroups, parent] of [
     '/shoal.slice/shoal-containers.scope',
   ],
   [
-    'the root, when an earlier version left it running',
+    'the root, when containerd runs outside of the scope',
     '0::/system.slice/shoald.service\n',
     '/shoal',
   ],

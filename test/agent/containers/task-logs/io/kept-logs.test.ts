@@ -117,18 +117,6 @@ test('nothing is kept of an empty log, or of a container that is not a task', as
   t.deepEqual(await logs.list(), []);
 });
 
-test("a container of an older version has a stack only if its service's name confirms it", async (t) => {
-  const { logs, create } = start(t);
-  for (const stack of ['shop', 'bank']) create({}, { labels: { ...LABELS, [STACK_LABEL]: stack } });
-  t.deepEqual(
-    (await logs.list()).map(({ stack, serviceLabels }) => [stack, serviceLabels]),
-    [
-      ['shop', { [STACK_LABEL]: 'shop' }],
-      ['', {}],
-    ],
-  );
-});
-
 test('the store deletes logs beyond its inode limit, and shortens a very large log', async (t) => {
   const { directory, logs, create, remove } = start(t, { sizeBytes: 100_000, inodes: 7 });
   await remove(create({ log: 'oldest' }));
