@@ -14,6 +14,7 @@ import { DOCKER_PLUGIN_DIRECTORIES, PluginClient } from '../../shared/plugins/io
 import { provide, resolve, token } from '../../shared/process/open.ts';
 import { ContainerdClient } from '../host/containerd/io/containerd.ts';
 import { taskLogInodes } from '../host/disk/limits.ts';
+import { migrateHost } from '../host/migration/io/migrate.ts';
 import { CONTAINERD, FILE_TOOL, FREE_SPACE, type OpenContext } from '../host/open.ts';
 import { cpuDemandMs } from '../host/process/io/cpu-demand.ts';
 import { StartLimit } from '../host/process/start-limit.ts';
@@ -41,6 +42,7 @@ import type { LogForwarders } from './log-drivers/forwarders.ts';
 import { hostForwarders } from './log-drivers/io/host-forwarders.ts';
 import { ManagedPlugins } from './plugins/io/managed-plugins.ts';
 import { cgroupMounts } from './runtime/cgroups/io/cgroup-files.ts';
+import { containerRecords } from './runtime/containerd/io/container-records.ts';
 import { waitReady } from './runtime/containerd/io/containerd-daemon.ts';
 import {
   type ContainerdPathName,
@@ -57,8 +59,6 @@ import { ContainerdRuntime, type RuntimeOptions } from './runtime/runtime.ts';
 import { ApparmorHost, isSelinuxEnforcing } from './runtime/security/io/confinement.ts';
 import type { ContainerConfig } from './runtime/types.ts';
 import { HostConnections } from './standalone/connections.ts';
-import { migrateHost } from '../host/migration/io/migrate.ts';
-import { containerRecords } from './runtime/containerd/io/container-records.ts';
 import { StandaloneContainers } from './standalone/containers.ts';
 import { PendingOperationFiles } from './standalone/io/pending-operations.ts';
 import { Lifecycle } from './standalone/lifecycle.ts';

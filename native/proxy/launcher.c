@@ -8,7 +8,7 @@
  *
  * The launcher closes its standard error once it listens. Any earlier output is the reason for a failure.
  * SIGTERM stops PROGRAM, first with SIGUSR1, and then the launcher exits. The removal of NETNS has the same effect,
- * because PROGRAM can then reach no task. That frees the ports after a downgrade to a shoald without HTTP routes. */
+ * because PROGRAM can then reach no task. */
 #include "launcher.h"
 #include "../programs.h"
 

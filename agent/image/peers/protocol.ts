@@ -1,4 +1,4 @@
-import { asObject, asString } from '../../../shared/json/fields.ts';
+import { asArray, asObject, asString } from '../../../shared/json/fields.ts';
 import type { FoundImage } from '../found-image.ts';
 import type { PeerSignature } from './types.ts';
 

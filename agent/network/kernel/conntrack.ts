@@ -71,7 +71,10 @@ export function dumpRequest(filter: ConnectionFilter): Uint8Array {
   if (filter.kind === 'all') return request(0);
   if (filter.kind === 'ipv6') return request(ADDRESS_FAMILY[6]);
   if (filter.kind === 'mark')
-    return request(0, [...integer(ENTRY.mark, filter.mark), ...integer(ENTRY.markMask, 0xffff_ffff)]);
+    return request(0, [
+      ...integer(ENTRY.mark, filter.mark),
+      ...integer(ENTRY.markMask, 0xffff_ffff),
+    ]);
   if (filter.kind === 'udp') {
     const protocol = attribute(NLA_NESTED | TUPLE.protocol, attribute(PROTOCOL.number, [UDP]));
     const attributes = tupleFilter(ENTRY.original, protocol, FILTER_BY.protocol);

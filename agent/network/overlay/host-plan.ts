@@ -236,11 +236,6 @@ function writeService(
 }
 
 /** Forwards a port to a network's NAT address. The rules in the network's namespace then choose the task. */
-function writePort(
-  part: PartWriter,
-  family: Family,
-  key: string,
-  nat: string,
-): void {
+function writePort(part: PartWriter, family: Family, key: string, nat: string): void {
   part.element(family, 'ports', key, `${nat} . ${key.split(' . ')[1]}`);
 }

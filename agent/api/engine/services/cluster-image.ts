@@ -107,13 +107,12 @@ export async function volumesOfImage(
   if (digestOfName(name) !== undefined) return volumesOfDigest(deps, name, auth, signal);
   const lookup = await lookUp(deps, name, auth, signal, { isDigestOnly: true });
   if (!('image' in lookup)) {
-    if (lookup.copy?.volumes === undefined) throw lookup.error;
+    if (lookup.copy === undefined) throw lookup.error;
     return lookup.copy.volumes;
   }
   if (lookup.local === undefined)
     return volumesOfDigest(deps, `${name}@${lookup.image.digest}`, auth, signal);
-  if (lookup.local.volumes !== undefined) return lookup.local.volumes;
-  throw new ShoalError('failed-precondition', 'the node that has the image is not upgraded');
+  return lookup.local.volumes;
 }
 
 async function volumesOfDigest(

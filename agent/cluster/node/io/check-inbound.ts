@@ -1,5 +1,4 @@
 import { sleep } from '../../../../shared/clock.ts';
-import { isShoalError } from '../../../../shared/errors.ts';
 import {
   DispatcherService,
   type InboundCheck,

@@ -417,7 +417,14 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   /** Returns a `catch` handler that substitutes a placeholder for a volume whose volume.json is corrupt. */
   #asDamaged(name: string): (error: unknown) => Volume {
-    const unknown = { name, driver: LOCAL_DRIVER, labels: {}, options: {}, createdAtMs: 0, anonymous: false };
+    const unknown = {
+      name,
+      driver: LOCAL_DRIVER,
+      labels: {},
+      options: {},
+      createdAtMs: 0,
+      anonymous: false,
+    };
     return (error) => this.#volume({ ...unknown, damage: ifDamaged(error).message });
   }
 

@@ -41,7 +41,10 @@ export function hostData(deps: Deps, format: number): HostData {
         if (after !== undefined) changes.push({ id, before, after });
       }
       for (const { id, before, after } of changes) {
-        const copy = copyPath(join(stateDir, 'containers', 'containers', id, 'config.json'), format);
+        const copy = copyPath(
+          join(stateDir, 'containers', 'containers', id, 'config.json'),
+          format,
+        );
         await createDirectory(dirname(copy), 0o711);
         await replace(copy, before);
         await containers.replace(id, after);

@@ -13,11 +13,7 @@ import { oneLine } from '../../kernel/io/shells.ts';
 import { BRIDGE_TABLE, NETNS_DIR } from '../../model/names.ts';
 import type { BridgeKernel } from '../kernel.ts';
 import type { HostState, LinkState } from '../links.ts';
-import {
-  BRIDGE_LINKS,
-  CONTAINER_NAMESPACE_PREFIX,
-  isOwnBridge,
-} from '../names.ts';
+import { BRIDGE_LINKS, CONTAINER_NAMESPACE_PREFIX, isOwnBridge } from '../names.ts';
 import { parseHostState, parseLinks } from '../state.ts';
 
 const DUMP_SCRIPT = [

@@ -6,11 +6,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { onNftablesChange, openSockets, systemError } from '../../kernel/io/namespace-sockets.ts';
 import { errnoOf } from '../../kernel/netlink.ts';
-import {
-  type ListenerPorts,
-  redirectTransaction,
-  tableRequest,
-} from '../redirect.ts';
+import { type ListenerPorts, redirectTransaction, tableRequest } from '../redirect.ts';
 
 /**
  * Minimum time between two checks that a container's DNS redirect rules still exist. The interval bounds the work for a

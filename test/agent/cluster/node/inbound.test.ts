@@ -6,7 +6,7 @@ import { ManualClock } from '../../../support/manual-clock.ts';
 import { until } from '../../../support/until.ts';
 
 /** Starts a monitor whose checks have the given results, and waits for the first one. */
-async function monitorWith(...results: (boolean | undefined | Error)[]) {
+async function monitorWith(...results: (boolean | Error)[]) {
   const clock = new ManualClock();
   const counts = { checks: 0, changes: 0 };
   const monitor = new InboundMonitor({
@@ -14,7 +14,7 @@ async function monitorWith(...results: (boolean | undefined | Error)[]) {
     ask: async () => {
       const result = results[counts.checks++];
       if (result instanceof Error) throw result;
-      return result;
+      return result ?? true;
     },
     probeOverlay: async () => true,
     wasUnreachable: false,
@@ -27,17 +27,12 @@ async function monitorWith(...results: (boolean | undefined | Error)[]) {
   return { monitor, clock, counts };
 }
 
-for (const [what, result] of [
-  ['a reachable node', true],
-  ['a node whose managers are too old to check', undefined],
-] as const) {
-  test(`${what} is checked once and has no problem`, async (t) => {
-    const { monitor, clock, counts } = await monitorWith(result);
-    await clock.advance(300_000);
-    t.is(monitor.problem, undefined);
-    t.deepEqual(counts, { checks: 1, changes: 0 });
-  });
-}
+test('a reachable node is checked once and has no problem', async (t) => {
+  const { monitor, clock, counts } = await monitorWith(true);
+  await clock.advance(300_000);
+  t.is(monitor.problem, undefined);
+  t.deepEqual(counts, { checks: 1, changes: 0 });
+});
 
 test('an unreachable node is reported until a later check succeeds', async (t) => {
   const { monitor, clock, counts } = await monitorWith(false, new Error('no manager'), true);
@@ -49,21 +44,12 @@ test('an unreachable node is reported until a later check succeeds', async (t) =
   t.deepEqual(counts, { checks: 3, changes: 2 });
 });
 
-test('a problem is kept while the managers are too old to check', async (t) => {
-  const { monitor, clock, counts } = await monitorWith(false, undefined, true);
-  await clock.advance(30_000);
-  t.is(counts.checks, 2);
-  t.not(monitor.problem, undefined);
-  await clock.advance(30_000);
-  t.is(monitor.problem, undefined);
-});
-
 test('a node that was unreachable before a restart is checked until a manager has a result', async (t) => {
   const clock = new ManualClock();
-  const results = [undefined, true];
+  const hasManager = [false, true];
   const monitor = new InboundMonitor({
     own: { address: '10.0.5.3', port: 7947 },
-    ask: async () => results.shift(),
+    ask: async () => hasManager.shift() || Promise.reject(new Error('no manager')),
     probeOverlay: async () => undefined,
     wasUnreachable: true,
     onChange: () => undefined,

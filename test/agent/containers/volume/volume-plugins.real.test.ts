@@ -102,16 +102,6 @@ test('a mount after a power loss has a new ID', async (t) => {
   t.is(plugin.mounts.get('data')?.size, 2);
 });
 
-test('a mount of version 0.2.0 is unmounted with its ID', async (t) => {
-  const { at, plugin, open, volumes } = await host(t);
-  await volumes.ensure('data', { driver: 'disks' });
-  plugin.mounts.set('data', new Set(['shoald-data']));
-  await mkdir(at('mounted'));
-  await writeFile(at('mounted/data'), 'disks');
-  await open().unmount('data');
-  t.is(plugin.mounts.get('data')?.size, 0);
-});
-
 test('Unmount is repeated only if the plugin did not respond', async (t) => {
   const { at, plugin, volumes } = await host(t);
   const unmounts = () => plugin.calls.filter((call) => call === 'Unmount data').length;

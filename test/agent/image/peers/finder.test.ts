@@ -12,6 +12,7 @@ const image = (digit: string, createdAt: string): FoundImage => ({
   os: 'linux',
   createdAt,
   isPulled: false,
+  volumes: [],
 });
 const { signal } = new AbortController();
 

@@ -43,6 +43,7 @@ const FOUND: FoundImage = {
   os: 'linux',
   createdAt: '2026-01-01T00:00:00Z',
   isPulled: false,
+  volumes: [],
 };
 
 const images: SharedImages = {

@@ -221,7 +221,7 @@ test('a Compose task resolves the names of its own service to itself', (t) => {
 });
 
 /** Returns the resolver of a task of `app_web`, which is on `front` with another stack, and then on `back`. */
-function sharedNetwork(hasStacks: boolean, peers: string[] = []) {
+function sharedNetwork(peers: string[] = []) {
   const service = (stack: string, key: string, network: string, host: number, more = {}) => {
     const prefix = network === 'front' ? '10.0.1' : '10.0.2';
     const id = `${stack}_${key}`;
@@ -229,7 +229,7 @@ function sharedNetwork(hasStacks: boolean, peers: string[] = []) {
     const names = {
       name: id,
       aliases: [`${key}-alias`, key],
-      stack: hasStacks ? stack : undefined,
+      stack,
     };
     return { id, ...names, network, vip: `${prefix}.${host}`, tasks, ...more };
   };
@@ -242,7 +242,7 @@ function sharedNetwork(hasStacks: boolean, peers: string[] = []) {
     ...['db', 'idle', 'rr', 'cache', 'queue', 'mail'].map((key, at) =>
       service('app_2', key, 'front', 20 + at),
     ),
-  ].map((one) => (hasStacks ? one : { ...one, reservedNames: [] }));
+  ];
   const { task, addresses } = attached('t', 'box', ['front', '10.0.1.9'], ['back', '10.0.2.9']);
   const names = new Directory(undefined, (_, peerId) => peers.push(peerId));
   const client = { task: { ...task, serviceId: 'app_web' }, addresses };
@@ -253,41 +253,36 @@ function sharedNetwork(hasStacks: boolean, peers: string[] = []) {
   };
 }
 
-for (const [title, hasStacks] of [
-  ['', true],
-  [', also with a manager that sends no stacks', false],
-] as const) {
-  test(`the names of a task's stack hide those of another stack${title}`, (t) => {
-    const expected = {
-      db: '10.0.1.11',
-      'db-alias': '10.0.1.11',
-      'db.front': '10.0.1.11',
-      'tasks.db': '10.0.1.111',
-      'db-host': '10.0.1.111',
-      idle: '10.0.1.12',
-      'tasks.idle': 'no-data',
-      rr: 'no-data',
-      cache: '10.0.2.14',
-      'tasks.cache': '10.0.2.114',
-      'cache.front': '10.0.1.23',
-      app_2_db: '10.0.1.20',
-      mail: '10.0.1.25',
-      'tasks.mail': '10.0.1.125',
-    };
-    const ask = sharedNetwork(hasStacks);
-    t.deepEqual(Object.fromEntries(Object.keys(expected).map((one) => [one, ask(one)])), expected);
-  });
-}
+test("the names of a task's stack hide those of another stack", (t) => {
+  const expected = {
+    db: '10.0.1.11',
+    'db-alias': '10.0.1.11',
+    'db.front': '10.0.1.11',
+    'tasks.db': '10.0.1.111',
+    'db-host': '10.0.1.111',
+    idle: '10.0.1.12',
+    'tasks.idle': 'no-data',
+    rr: 'no-data',
+    cache: '10.0.2.14',
+    'tasks.cache': '10.0.2.114',
+    'cache.front': '10.0.1.23',
+    app_2_db: '10.0.1.20',
+    mail: '10.0.1.25',
+    'tasks.mail': '10.0.1.125',
+  };
+  const ask = sharedNetwork();
+  t.deepEqual(Object.fromEntries(Object.keys(expected).map((one) => [one, ask(one)])), expected);
+});
 
 test("a name that a task's stack has on none of the task's networks does not resolve to another stack", (t) => {
-  const ask = sharedNetwork(true);
+  const ask = sharedNetwork();
   t.deepEqual(['queue', 'tasks.queue'].map(ask), ['forward', 'forward']);
   t.deepEqual(['queue.front', 'app_2_queue'].map(ask), ['10.0.1.24', '10.0.1.24']);
 });
 
 test('only the names of another stack are reported as peers', (t) => {
   const peers: string[] = [];
-  const ask = sharedNetwork(true, peers);
+  const ask = sharedNetwork(peers);
   for (const name of ['web', 'db', 'tasks.db', 'example.com', 'app_2_db', 'tasks.mail']) ask(name);
   t.deepEqual(peers, ['app_2_db', 'app_2_mail']);
 });

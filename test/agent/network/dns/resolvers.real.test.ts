@@ -187,27 +187,24 @@ test.serial('the servers of --dns are queried from the namespace of each contain
   }
 });
 
-test.serial(
-  'running containers keep resolving names after a restart',
-  async (t) => {
-    const flushed = await run('flushed', 'open');
-    const busy = await run('busy', 'open');
+test.serial('running containers keep resolving names after a restart', async (t) => {
+  const flushed = await run('flushed', 'open');
+  const busy = await run('busy', 'open');
+  await host.crash();
+  await inside(flushed.netns, 'nft', 'flush', 'ruleset');
+  // The server's usual port is taken when the daemon comes back.
+  await startUpstream(busy.netns, '192.0.2.98', 1013);
+  for (let restarts = 0; restarts < 2; restarts++) {
     await host.crash();
-    await inside(flushed.netns, 'nft', 'flush', 'ruleset');
-    // The server's usual port is taken when the daemon comes back.
-    await startUpstream(busy.netns, '192.0.2.98', 1013);
-    for (let restarts = 0; restarts < 2; restarts++) {
-      await host.crash();
-      await restartDaemon();
-      for (const transport of ['udp', 'tcp'] as const) {
-        t.deepEqual(await lookup(flushed.netns, 'busy', transport), [busy.address]);
-        t.deepEqual(await lookup(flushed.netns, 'example.test', transport), ['192.0.2.1']);
-        t.deepEqual(await lookup(busy.netns, 'example.test', transport), ['192.0.2.1']);
-        t.deepEqual(await lookup(task, 'monitoring_node-exporter-25', transport), ['10.0.1.25']);
-      }
+    await restartDaemon();
+    for (const transport of ['udp', 'tcp'] as const) {
+      t.deepEqual(await lookup(flushed.netns, 'busy', transport), [busy.address]);
+      t.deepEqual(await lookup(flushed.netns, 'example.test', transport), ['192.0.2.1']);
+      t.deepEqual(await lookup(busy.netns, 'example.test', transport), ['192.0.2.1']);
+      t.deepEqual(await lookup(task, 'monitoring_node-exporter-25', transport), ['10.0.1.25']);
     }
-  },
-);
+  }
+});
 
 test.serial(
   'queries wait while the daemon restarts, and for the names of the cluster',

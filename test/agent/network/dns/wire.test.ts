@@ -147,7 +147,7 @@ nameserver 10.0.0.3
 test('containerUpstreams() queries all servers from the container, and omits the embedded one', (t) => {
   const answer = { kind: 'forward', nameservers: ['127.0.0.11', '127.0.0.1', '10.0.0.2'] } as const;
   t.deepEqual(containerUpstreams(answer, 'own'), [
-{ address: '127.0.0.1', netnsPath: 'own' },
-{ address: '10.0.0.2', netnsPath: 'own' },
-]);
+    { address: '127.0.0.1', netnsPath: 'own' },
+    { address: '10.0.0.2', netnsPath: 'own' },
+  ]);
 });

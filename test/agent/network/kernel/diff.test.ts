@@ -312,7 +312,7 @@ test('diff() flushes exactly the backends that are in no slot any more', (t) => 
   const slots = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { maxLength: 6 });
   const stateOf = (backends: string[]): NamespaceState => {
     const table = {
-      fingerprint: map.length,
+      fingerprint: 1,
       sets: new Map(),
       slots: new Map([['slots vip', backends]]),
     };

@@ -1,4 +1,7 @@
-import { ContainerRecord, ContainersService } from '../../../../../shared/gen/containerd/containers.ts';
+import {
+  ContainerRecord,
+  ContainersService,
+} from '../../../../../shared/gen/containerd/containers.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
 import type { ContainerRecords } from '../../../../host/migration/types.ts';
 import { CONFIG_EXTENSION, CONFIG_TYPE } from '../../record.ts';
@@ -18,7 +21,10 @@ export function containerRecords(client: ContainerdClient): ContainerRecords {
     async replace(id, config) {
       const extension = { typeUrl: CONFIG_TYPE, value: Buffer.from(config) };
       await client.call(ContainersService.update, {
-        container: ContainerRecord.fromPartial({ id, extensions: { [CONFIG_EXTENSION]: extension } }),
+        container: ContainerRecord.fromPartial({
+          id,
+          extensions: { [CONFIG_EXTENSION]: extension },
+        }),
         updateMask: { paths: [`extensions.${CONFIG_EXTENSION}`] },
       });
     },

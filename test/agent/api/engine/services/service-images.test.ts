@@ -18,6 +18,7 @@ const onNode = (digest: string): FoundImage => ({
   os: 'linux',
   createdAt: '',
   isPulled: false,
+  volumes: [],
 });
 
 test('an image name is resolved by this host, then by its registry, then by other nodes', async (t) => {
@@ -257,9 +258,7 @@ test("an image's volumes are read where a service would get the image", async (t
   const volumesOf = (name: string) =>
     httpJson(host.socketPath, 'GET', `/distribution/${name}/volumes`);
   host.elsewhere.set('missing/app:1', { ...onNode(digestOf('7')), volumes: ['/data'] });
-  host.elsewhere.set('missing/old:1', onNode(digestOf('8')));
   t.deepEqual((await volumesOf('web:1')).json, { Volumes: [] });
   t.deepEqual((await volumesOf('missing/app:1')).json, { Volumes: ['/data'] });
-  t.regex((await volumesOf('missing/old:1')).body, /is not upgraded/);
   t.is((await volumesOf('missing/app:2')).status, 500);
 });

@@ -2,9 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import {
-  servicesOfVolume,
-} from '../../../../../agent/cluster/node/io/volume-queries.ts';
+import { servicesOfVolume } from '../../../../../agent/cluster/node/io/volume-queries.ts';
 import { DispatcherService } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { IdentityHolder } from '../../../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../../../shared/pki/io/x509.ts';
@@ -20,7 +18,7 @@ async function startManager(t: ExecutionContext, services: string[]): Promise<st
   const directory = await mkdtemp(join(tmpdir(), 'shoal-queries-'));
   const server = new RpcServer({ identity });
   const { listVolumeUsers } = DispatcherService;
-    server.serve({ listVolumeUsers }, { listVolumeUsers: handleUnary(() => ({ services })) });
+  server.serve({ listVolumeUsers }, { listVolumeUsers: handleUnary(() => ({ services })) });
   const path = join(directory, 'manager.sock');
   await server.listenLocal(path);
   t.teardown(async () => {

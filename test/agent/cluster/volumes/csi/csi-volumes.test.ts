@@ -152,7 +152,7 @@ test('a lost mount is restored, and only containers that cannot use it are kille
   }
 });
 
-test('a mount of an earlier release is adopted without killing its containers', async (t) => {
+test('a mount whose device is not recorded yet is adopted without killing its containers', async (t) => {
   const { device: _, ...earlier } = RECORD;
   const { running, assign } = host(earlier);
   running.add('c');

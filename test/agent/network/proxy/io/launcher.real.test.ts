@@ -132,7 +132,7 @@ test('the ports are freed if the proxy rejects its first configuration', async (
   t.regex(readTextOrEmpty(join(host.directory, 'proxy.log')), /missing\.cfg/);
 });
 
-test('the ports are freed if the network namespace is removed, as an older shoald does', async (t) => {
+test('the ports are freed if the network namespace is removed', async (t) => {
   const host = await createHost(t);
   await host.startHaproxy();
   await host.get('127.0.0.1');
