@@ -55,10 +55,10 @@ class FakeStream implements SessionStream {
     this.#ended ??= new ShoalError('unavailable', 'connection lost');
     this.#wake();
   }
-  welcome(topics?: true): void {
+  welcome(): void {
     this.say({
       $case: 'welcome',
-      value: { sessionId: 's', heartbeatPeriodMs: 1_000, update: undefined, topics },
+      value: { sessionId: 's', heartbeatPeriodMs: 1_000, update: undefined, topics: true },
     });
   }
   kinds(): string[] {
@@ -271,19 +271,12 @@ test('a session logs one warning per outage of a starting manager', async (t) =>
   t.deepEqual(warnings.slice(1), ['session lost', 'failed to open a session with a manager']);
 });
 
-test('a session reports an applied revision promptly and only once', async (t) => {
+test('a session reports a network fault promptly, with the applied revision', async (t) => {
   const { session, last, clock } = setUp();
   await settle();
   last().welcome();
   await settle();
   for (const revision of [5, 6, 7]) session.applied(revision);
-  await clock.advance(60);
-  session.applied(7);
-  await clock.advance(60);
-  const beats = last().sent.filter(({ $case }) => $case === 'heartbeat');
-  t.deepEqual(beats, [
-    { $case: 'heartbeat', value: { appliedRevision: 7, networkFault: undefined, load: undefined } },
-  ]);
   session.networkFault('nft: no such table');
   await clock.advance(60);
   t.deepEqual(last().sent.at(-1), {
@@ -292,10 +285,10 @@ test('a session reports an applied revision promptly and only once', async (t) =
   });
 });
 
-test('a session with topics reports an applied revision early only on request', async (t) => {
+test('a session reports an applied revision early only on request', async (t) => {
   const { session, last, clock } = setUp();
   await settle();
-  last().welcome(true);
+  last().welcome();
   let sequence = 0;
   const assign = async (revision: number, reportApplied: boolean) => {
     const head = { appliesTo: sequence, resultsIn: ++sequence, revision };
@@ -327,7 +320,7 @@ test('a new session asks to resume its topics, unless their state is unknown', a
   const helloAfter = async (topics: MessageInitShape<typeof TopicUpdate> | undefined) => {
     await clock.advance(100);
     const stream = last();
-    stream.welcome(topics && true);
+    stream.welcome();
     stream.say({
       $case: 'assignments',
       value: Assignments.fromPartial({ complete: true, resultsIn: 1, topics }),

@@ -40,6 +40,8 @@ function host(t: ExecutionContext) {
       ['--net', 'sh', '-c', `${setUp} || exit\n${REBOOT_CHECK}`, 'sh', ...directories],
       {
         encoding: 'utf8',
+        // npm's PATH has another program that is named nft.
+        env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' },
       },
     );
   return { stateDir, runDir, logs, start, imitate, check };
