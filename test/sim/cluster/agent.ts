@@ -31,7 +31,6 @@ export type AgentDeps = Readonly<{
   world: World;
   managers: readonly Manager[];
   witness: Witness;
-  usesTopics: boolean;
 }>;
 
 /** The contents of a snapshot or a clone of a server. */
@@ -230,12 +229,6 @@ export class Agent {
     });
   }
 
-  /** Removes the request for topic frames from the hello of an agent that uses the older protocol. */
-  #asSent({ message }: AgentMessage): AgentMessage {
-    if (this.#deps.usesTopics || message?.$case !== 'hello') return { message };
-    return { message: { ...message, value: { ...message.value, topics: undefined } } };
-  }
-
   #open(process: Process, target: string): SessionStream {
     const { world, managers } = this.#deps;
     const serving = managers.find(({ member }) => member.address === target)?.serving;
@@ -263,7 +256,7 @@ export class Agent {
     up.send(() => world.watch(target, serve()));
     return {
       messages,
-      send: async (message) => up.send(() => requests.put(this.#asSent(message))),
+      send: async (message) => up.send(() => requests.put(message)),
       cancel: () => {
         messages.close();
         up.send(() => {

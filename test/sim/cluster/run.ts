@@ -98,7 +98,7 @@ export async function found(
   const managers: Manager[] = [];
   const deps = { world, loops, managers, applied: observer.applied.bind(observer) };
   const agents = nodes.flatMap(({ description }, i) => {
-    const agentDeps = { world, managers, witness: observer, usesTopics: i % 2 === 0 };
+    const agentDeps = { world, managers, witness: observer };
     return description === undefined ? [] : new Agent(description, agentDeps);
   });
   for (const [i, member] of members.entries()) {

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { LogFile, readBlock } from '../../../containers/runtime/streams/io/log-file.ts';
 
@@ -10,7 +9,7 @@ const MAX_LINE_BYTES = 8 << 10;
 
 /** Follows the file in which the proxy's launcher buffers the access log, across its rotations. */
 export class Spool {
-  readonly #proxyLog: string;
+  readonly #path: string;
   #file: LogFile | undefined;
   #position: SpoolPosition;
   /** The beginning of a line, which can continue in the next file. */
@@ -18,7 +17,7 @@ export class Spool {
 
   /** `proxyLog` is the path of the launcher's log. */
   constructor(proxyLog: string, position: SpoolPosition = { inode: 0, offset: 0 }) {
-    this.#proxyLog = proxyLog;
+    this.#path = `${proxyLog}.requests`;
     this.#position = position;
   }
 
@@ -30,9 +29,7 @@ export class Spool {
 
   /** Returns the next lines, or undefined at the end. */
   async next(): Promise<string[] | undefined> {
-    // A launcher of version 0.2.0 writes all output to its log.
-    const separate = `${this.#proxyLog}.requests`;
-    const path = existsSync(separate) || existsSync(`${separate}.1`) ? separate : this.#proxyLog;
+    const path = this.#path;
     const file = this.#file ?? (await this.#open(path));
     if (file === undefined) return undefined;
     // The check precedes the read, so that the read includes all that was written before a rotation.

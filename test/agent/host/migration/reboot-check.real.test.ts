@@ -1,4 +1,4 @@
-// Imitates what Shoal 0.1.0 leaves on a host, in a network namespace without other links.
+// Imitates what Shoal 0.1.0 and 0.2.0 leave on a host, in a network namespace without other links.
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -49,7 +49,8 @@ function host(t: ExecutionContext) {
 
 test('the processes and rules of later releases, and those of another state directory, pass', async (t) => {
   const { runDir, logs, start, imitate, check } = host(t);
-  await start(LOGGER, 'to', `0,1,0,0,${logs}`);
+  // The log helper and the proxy's launcher are the same binary, so one process stands for both.
+  await start(LOGGER, 'to', `0,1,0,0,${logs}`, join(runDir, 'proxy/proxy.log'));
   await imitate('containerd', join(runDir, 'containerd/config.toml'));
   await imitate('shoal-logger', `0,1,/other${logs}`);
   const table = "nft 'add table ip swi; add map ip swi ports { type mark : mark; }'";
@@ -66,6 +67,12 @@ test('the containerd and the log helpers of 0.1.0 require a reboot', async (t) =
     code: 'failed-precondition',
     message: /has not rebooted .*\(containerd, running containers\).*reboot the host first$/,
   });
+});
+
+test('the HTTP proxy of 0.2.0 requires a reboot', async (t) => {
+  const { runDir, imitate, check } = host(t);
+  await imitate('shoal-proxy', join(runDir, 'proxy/proxy.log'));
+  t.regex(check(), /Shoal 0\.2\.0.*\(HTTP proxy\)/);
 });
 
 test('the host networks of 0.1.0 require a reboot, also after their conversion', (t) => {
