@@ -2,7 +2,7 @@ import type { AssignmentItem, Assignments } from '../gen/shoal/v1/dispatcher.ts'
 import type { Conversion, ObjectOf, StoredObjects, StoreMigration, Table } from './types.ts';
 
 /** A node has only its own part of the store, so a conversion must not draw conclusions from the other objects in it. */
-const NO_OBJECTS: StoredObjects = { get: () => undefined, all: () => [] };
+const NO_OBJECTS: StoredObjects = { get: () => undefined, all: () => [], tasksOfService: () => [] };
 
 /** Applies a store's migration to the objects in a node's assignments. Returns the same reference if nothing changes. */
 export function withConvertedObjects(saved: Assignments, store: StoreMigration): Assignments {

@@ -97,7 +97,7 @@ export async function found(
   const state = [...observer.store.snapshot()];
   const managers: Manager[] = [];
   const deps = { world, loops, managers, applied: observer.applied.bind(observer) };
-  const agents = nodes.flatMap(({ description }, i) => {
+  const agents = nodes.flatMap(({ description }) => {
     const agentDeps = { world, managers, witness: observer };
     return description === undefined ? [] : new Agent(description, agentDeps);
   });

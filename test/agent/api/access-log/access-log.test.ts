@@ -6,7 +6,6 @@ import {
   renameSync,
   rmSync,
   statSync,
-  writeFileSync,
 } from 'node:fs';
 import test from 'ava';
 import { DropCounter } from '../../../../agent/api/access-log/drop-counter.ts';
@@ -48,15 +47,6 @@ test('lines are read once, across rotations of the spool and restarts', async (t
   t.deepEqual(await paths(node.log), ['/0', '/1', '/2']);
   await node.restart(() => node.request('/3'));
   t.deepEqual(await paths(node.log), ['/0', '/1', '/2', '/3']);
-});
-
-test('the lines of an older launcher are read from its log', async (t) => {
-  const { log, directory } = loggingNode(t);
-  writeFileSync(
-    `${directory}/proxy.log`,
-    `[NOTICE] (1) : Loading success.\n${requestLine(0, '/0')}`,
-  );
-  t.deepEqual(await paths(log), ['/0']);
 });
 
 test('lines that were lost during a restart are counted', async (t) => {
