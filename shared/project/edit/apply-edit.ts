@@ -26,11 +26,11 @@ type Submission = Pick<
   | 'steps'
   | 'services'
   | 'needs'
-  | 'source'
   | 'adoptions'
   | 'ownVolumes'
   | 'pendingValues'
->;
+> &
+  Readonly<{ source: PreparedEdit['source'] | undefined }>;
 
 export type EditReview = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
   Readonly<{

@@ -5,6 +5,7 @@ import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { Node, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { Client, STACK } from './client.ts';
@@ -334,14 +335,19 @@ test('the last replica reports its own copy if it continues with that of the fir
 test('copies without records are recorded where they are, and nothing moves', async (t) => {
   const site = await Site.open(t);
   const first = await site.startWeb({ labels: AUTOSCALED });
-  await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));
+  const task = { placement: { constraints: [`node.id!=${first}`] } };
+  await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'], task }));
   await site.load(0);
   const running = site.ready('api').map(({ id }) => id);
   const { store } = site.world;
+  const node = store.get('node', first);
+  const spec = { ...node?.spec, availability: NodeAvailability.DRAIN };
+  const copies = [...store.all('location')].filter(({ volume }) => volume !== '');
   site.world.commit('restore', [
-    ...[...store.all('location')].map(({ id }) => removeAction('location', id)),
-    ...[...store.all('task')].map((task) =>
-      updateAction('task', { ...task, localVolumes: undefined }),
+    updateAction('node', Node.fromPartial({ ...node, spec })),
+    ...copies.map(({ id }) => removeAction('location', id)),
+    ...[...store.all('task')].map((one) =>
+      updateAction('task', { ...one, localVolumes: undefined }),
     ),
   ]);
   site.world.changeLeader();

@@ -66,8 +66,7 @@ async function cliChange(
 }
 
 async function deploy(change: StackChange): Promise<void> {
-  if (change.source === undefined) throw new Error('the images of the change are not built');
-  await applyEdit(engine, { ...change, ...change.storage, source: change.source });
+  await applyEdit(engine, { ...change, ...change.storage });
   await untilReleased(engine, change.stack);
 }
 
