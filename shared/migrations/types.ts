@@ -56,7 +56,7 @@ export type HostMigration = Readonly<{
    * Converts the data. It runs again after a power loss, so it must leave converted records unchanged. The previous
    * release must be able to read the result, because a worker reinstalls that release if its upgrade fails.
    */
-  convert(host: HostData, store: StoreMigration): Promise<void>;
+  convert(host: HostData, migration: Migration): Promise<void>;
 }>;
 
 /** Returns the new content of a record. Returns undefined for a record that is current or damaged. */

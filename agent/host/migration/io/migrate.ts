@@ -41,10 +41,11 @@ export async function migrateHost(
   log: Log,
   replace: ReplaceFile = replaceFile,
 ): Promise<void> {
-  for (const { format, host, store } of await pendingMigrations(stateDir)) {
+  for (const migration of await pendingMigrations(stateDir)) {
+    const { format, host } = migration;
     try {
       const data = hostData({ stateDir, runDir, containers, replace, log }, format - 1);
-      await host.convert(data, store);
+      await host.convert(data, migration);
       await recordFormat(stateDir, format, replace, log);
     } catch (error) {
       throw new ShoalError(

@@ -2,7 +2,7 @@
 
 import { Assignments } from '../../../gen/shoal/v1/dispatcher.ts';
 import { withConvertedObjects } from '../../assigned-objects.ts';
-import type { HostData, StoreMigration } from '../../types.ts';
+import type { HostData, Migration } from '../../types.ts';
 
 const HEADER_TAG = 0xf97f;
 const HEADER_BYTES = 10;
@@ -10,13 +10,13 @@ const HEADER_BYTES = 10;
 /** Converts the objects in the file, and adds the header that the releases of 0.1.0 did not write. */
 export function convertAssignments(
   bytes: Uint8Array,
-  store: StoreMigration,
+  migration: Migration,
   crc32: HostData['crc32'],
 ): Uint8Array | undefined {
   const hasHeaders = hasHeader(bytes, 0);
   const saved = decode(hasHeaders ? intactRecords(bytes, crc32) : bytes);
   if (saved === undefined) return undefined;
-  const converted = withConvertedObjects(saved, store);
+  const converted = withConvertedObjects(saved, migration);
   if (hasHeaders && converted === saved) return undefined;
   const message = Assignments.encode(converted).finish();
   const file = new Uint8Array(HEADER_BYTES + message.length);

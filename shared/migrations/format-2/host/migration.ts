@@ -6,7 +6,7 @@ import { convertContainer, convertPluginMount, convertVolume } from './records.t
 export const HOST_MIGRATION: HostMigration = {
   rebootCheck: REBOOT_CHECK,
 
-  async convert(host, store) {
+  async convert(host, migration) {
     const { state, run } = host;
     for (const name of await state.list('volumes')) {
       await state.rewrite(`volumes/${name}/volume.json`, convertVolume);
@@ -15,7 +15,7 @@ export const HOST_MIGRATION: HostMigration = {
       await run.rewrite(`plugin-volumes/${name}`, (bytes) => convertPluginMount(name, bytes));
     }
     await state.rewrite('tasks/assignments.bin', (bytes) =>
-      convertAssignments(bytes, store, host.crc32),
+      convertAssignments(bytes, migration, host.crc32),
     );
     await host.rewriteContainers(convertContainer);
   },

@@ -20,6 +20,7 @@ import { SERVICE_NAME_LABEL, STACK_LABEL, TASK_ID_LABEL } from '../../../../shar
 import { silentLog } from '../../../../shared/log.ts';
 import { withConvertedObjects } from '../../../../shared/migrations/assigned-objects.ts';
 import { CURRENT_FORMAT, NewerFormatError } from '../../../../shared/migrations/format.ts';
+import { FORMAT_2 } from '../../../../shared/migrations/format-2/migration.ts';
 import type { Conversion } from '../../../../shared/migrations/types.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
@@ -217,7 +218,7 @@ test("the objects in assignments go through the store's conversions", (t) => {
     table: 'volume',
     convert: (object) => (object.id === '' ? { ...object, id: 'v' } : object),
   };
-  const store = { conversions: [task, volume] };
+  const migration = { ...FORMAT_2, store: { conversions: [task, volume] } };
   const withObjects = (slot: number, id: string) =>
     Assignments.fromPartial({
       changes: [
@@ -227,7 +228,7 @@ test("the objects in assignments go through the store's conversions", (t) => {
         ...ASSIGNMENTS.changes,
       ],
     });
-  const converted = withConvertedObjects(withObjects(0, ''), store);
+  const converted = withConvertedObjects(withObjects(0, ''), migration);
   t.deepEqual(converted, withObjects(1, 'v'));
-  t.is(withConvertedObjects(converted, store), converted);
+  t.is(withConvertedObjects(converted, migration), converted);
 });
