@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import test from 'ava';
 
 const ROOT = new URL('..', import.meta.url);
-const CONVERTERS = ['shared/reasons/legacy.ts', 'shared/reasons/outside.ts'];
+const CONVERTERS = /^shared\/(gen\/|migrations\/|reasons\/(legacy|outside)\.ts)/;
 
 /** The files that take apart a message to rewrite or to locate it, with the number of places. */
 const EXCEPTIONS: Readonly<Record<string, number>> = {
@@ -56,7 +56,7 @@ const matchesIn = (source: string): number => source.match(MATCH)?.length ?? 0;
 
 test('only the converters match messages', (t) => {
   const found = globSync('{agent,cli,manager,shared,web}/**/*.ts', { cwd: ROOT })
-    .filter((file) => !file.startsWith('shared/gen/') && !CONVERTERS.includes(file))
+    .filter((file) => !CONVERTERS.test(file))
     .map((file) => [file, matchesIn(readFileSync(new URL(file, ROOT), 'utf8'))] as const)
     .filter(([, count]) => count > 0);
   t.deepEqual(
@@ -64,11 +64,6 @@ test('only the converters match messages', (t) => {
     EXCEPTIONS,
     'read the reason with shared/reasons/read.ts, or add the error of an outside program to outside.ts',
   );
-});
-
-test('the conversion of old texts does not use the renderer', (t) => {
-  const source = readFileSync(new URL('shared/reasons/legacy.ts', ROOT), 'utf8');
-  t.deepEqual(source.match(/from '.*'/g), ["from './codes.ts'"]);
 });
 
 test('the check finds the usual forms of a match, and accepts other uses of a message', (t) => {

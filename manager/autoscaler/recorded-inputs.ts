@@ -54,47 +54,30 @@ export function decodeInputs(json: string): RecordedInputs | undefined {
     Array.isArray(spec?.metrics) &&
     Array.isArray(memory?.recommendations) &&
     Array.isArray(input?.tasks) &&
+    input.tasks.every(Array.isArray) &&
     Array.isArray(input.metrics);
   if (!isValid || !spec || !memory || !input) return undefined;
-  const metrics = input.metrics.map((metric) => metricOf(metric, input.tasks));
-  return { spec, memory, input: { ...input, tasks: input.tasks.map(viewOf), metrics } };
+  const tasks = input.tasks.map(([phase, readySinceMs]) => ({ phase, readySinceMs }));
+  return { spec, memory, input: { ...input, tasks, metrics: input.metrics.map(metricOf) } };
 }
 
-/**
- * The stored formats of a decision's inputs. Tasks are tuples. In records written until November 2026, tasks are keyed
- * by task id instead.
- */
 type StoredInputs = Pick<RecordedInputs, 'spec' | 'memory'> & {
   readonly input: Omit<DecisionInput, 'tasks' | 'metrics'> & {
-    readonly tasks: readonly StoredTask[];
+    readonly tasks: readonly TaskRow[];
     readonly metrics: readonly StoredMetric[];
   };
 };
-type StoredTask = TaskRow | (TaskView & Readonly<{ id: string }>);
 type StoredMetric =
   | Exclude<MetricInput, { kind: 'tasks' }>
-  | Readonly<{ kind: 'tasks'; loads: readonly LoadRow[] }>
-  | Readonly<{ kind: 'tasks'; byTask: Readonly<Record<string, Windowed>> }>;
+  | Readonly<{ kind: 'tasks'; loads: readonly LoadRow[] }>;
 
-function viewOf(task: StoredTask): TaskView {
-  if ('phase' in task) return { phase: task.phase, readySinceMs: task.readySinceMs };
-  return { phase: task[0], readySinceMs: task[1] };
-}
-
-function metricOf(metric: StoredMetric, tasks: readonly StoredTask[]): MetricInput {
+function metricOf(metric: StoredMetric): MetricInput {
   if (metric.kind !== 'tasks') return metric;
-  const loads =
-    'loads' in metric
-      ? metric.loads.map(([stable, fast]) => windowed(stable, fast))
-      : tasks.map((task) => {
-          const load = 'id' in task ? metric.byTask?.[task.id] : undefined;
-          return windowed(load?.stable, load?.fast);
-        });
+  const loads = metric.loads.map(([stable, fast]) => ({
+    stable: stable ?? undefined,
+    fast: fast ?? undefined,
+  }));
   return { kind: 'tasks', loads };
-}
-
-function windowed(stable: number | null | undefined, fast: number | null | undefined): Windowed {
-  return { stable: stable ?? undefined, fast: fast ?? undefined };
 }
 
 /** Keeps four decimal places, because decision inputs are stored as text. */

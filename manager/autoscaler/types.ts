@@ -65,7 +65,7 @@ export type Activity = Readonly<{
 export type Workload = Readonly<{
   measured: number;
   idle: number;
-  /** Number of other running tasks, which are new or are stopping. Older records lack it. */
+  /** Number of other running tasks, which are new or are stopping. A stored decision can lack it. */
   unmeasured?: number;
   /** True if a task uses a considerable part of a core. */
   isComputing: boolean;

@@ -101,7 +101,7 @@ export function evaluateSink({ view }: Facts, id: string): Evaluation | undefine
     ? {}
     : { remedy: 'check the receiver, its address and its credentials' };
   const failure = view.get('sink', id)?.failure;
-  // A leader before version 0.4.0 drops the field, which does not mean that the sink works.
+  // A sink has no record until its delivery has started.
   const finding = failure === undefined ? UNCHANGED : causeIf(failure);
   const findings = { 'sink-failing': { ...finding, ...remedy } };
   return { name: spec.name, findings };

@@ -3,7 +3,7 @@
 import type { ReplacedVolume, Service, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
-import { isOpenPhase, isRecordedVolume } from '../../shared/model/volume/replacement.ts';
+import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
@@ -114,9 +114,7 @@ function isOfReplacement(view: ReadView, volume: string, nodeId: string): boolea
 }
 
 /** Reports whether a replaced volume still has an owner. Its stack remains the owner after it has renamed or unmounted the volume. */
-function isRevertible(view: ReadView, replaced: ReplacedVolume): boolean {
-  // Version 0.6.0 did not store whether a volume without a record had a service, so its content is kept.
-  const { volume, nodeId, isStandalone = !isRecordedVolume(replaced) } = replaced;
+function isRevertible(view: ReadView, { volume, nodeId, isStandalone }: ReplacedVolume): boolean {
   if (isStandalone || usesOfCopy(view, volume, nodeId).length > 0) return true;
   const identities = transferredData(view)
     .filter(({ retired }) => retired.some(({ source }) => source === volume))

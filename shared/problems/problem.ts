@@ -31,19 +31,18 @@ export function problemId(kind: ProblemKind, subjectId: string): string {
   return `${kind}/${subjectId}`;
 }
 
-/** Reads a stored problem. A record of a version before 0.4.0 has no details, and gets the defaults of its kind. */
+/** Reads a stored problem. A detail that is empty, or that only a later version defines, gets the default of the kind. */
 export function problemOf(alert: Alert): Problem {
   const { id, kind, subjectId, subjectName, message, details, meta } = alert;
   const definition = isProblemKind(kind) ? PROBLEM_KINDS[kind] : undefined;
   const type =
     SUBJECT_TYPES.find((one) => one === details?.subjectType) ?? definition?.subject ?? 'cluster';
-  const stack = details?.stack ?? (type === 'stack' ? subjectName : '');
   return {
     id,
     kind,
     severity:
       SEVERITIES.find((one) => one === details?.severity) ?? definition?.severity ?? 'warning',
-    subject: { type, id: subjectId, name: subjectName, stack },
+    subject: { type, id: subjectId, name: subjectName, stack: details?.stack ?? '' },
     sinceMs: details?.sinceMs || (meta?.createdAtMs ?? 0),
     cause: details?.unscopedCause ? `${message}. ${details.unscopedCause}` : message,
     remedy: details?.remedy || (definition?.remedy.replaceAll('NAME', () => subjectName) ?? ''),

@@ -177,7 +177,7 @@ export const FIELDS = {
   'replica-unavailable': { task: 'string', isInDoubt: 'boolean' },
   'replica-paused': { task: 'string' },
   'node-in-doubt': { task: 'string', override: 'string' },
-  /** A refusal of the availability rule, as an older manager has worded it. */
+  /** A refusal of the availability rule whose figures are unknown. Only the migration to format 2 writes this code. */
   'availability-rule': { text: 'string' },
   'step-unfinished': { service: 'string', oneOffTaskId: 'string?' },
   'service-initializing': { service: 'string' },

@@ -6,7 +6,7 @@ import { type Code, FIELDS, type FieldType, type Reason } from './codes.ts';
 /** The message of the same name, declared here because the dashboard cannot import generated code. */
 export type StoredReason = Readonly<{ code: string; fields: string; textHash: string }>;
 
-/** The code of an error or message. Later versions add codes, and Docker and daemons before 0.5.0 send none. */
+/** The code of an error or message. Later versions add codes, and Docker sends none. */
 export type ReasonJson = Readonly<{ Code: string; Fields: Readonly<Record<string, unknown>> }>;
 
 /** Limits the recursion for a reason from another process. */

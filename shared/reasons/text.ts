@@ -1,4 +1,4 @@
-// Renders reasons. Older nodes and clients match some of these texts, which test/shared/reasons pins.
+// Renders reasons. Some texts have Docker's wording, because its clients match them.
 import { SHARED_MOUNTS_LABEL } from '../labels/names.ts';
 import type { Code, PlacementRule, Reason, ReasonOf } from './codes.ts';
 

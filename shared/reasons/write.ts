@@ -1,4 +1,4 @@
-// Returns the fields that store a reason: its code, and its text for older nodes and for Docker's clients.
+// Returns the fields that store a reason: its code, and its text for Docker's clients and for versions that lack the code.
 import type { Reason } from './codes.ts';
 import { decodeReason, encodeReason, type StoredReason } from './encoding.ts';
 import { reasonText } from './text.ts';

@@ -4,8 +4,8 @@ import { ENOUGH, FEW, MARGIN, noiseOf, RARE } from './windows.ts';
 
 /** A result has changed if it differs by this factor, and by more than chance explains. */
 const CHANGE = 1.15;
-/** Version 0.5.0 did not store the demand. */
-export const demandOf = ({ demand, rate }: Point) => demand ?? rate;
+/** The field is optional only because the points of other metrics have no demand. */
+export const demandOf = ({ demand = 0 }: Point) => demand;
 export const hasRareMisses = ({ missed = 1 }: Point) => missed <= RARE;
 const keepsUp = (point: Point) => CHANGE * point.rate > demandOf(point);
 
@@ -46,5 +46,5 @@ const noiseIn = (a: Point, b: Point) => Math.hypot(noiseOf(sizeOf(a)), noiseOf(s
 /** Compares two rates of random events. The square root of a count has a standard deviation of 0.5, whatever the count. */
 function rises(a: Point, b: Point, of: 'rate' | 'demand', doubt = 1, factor = CHANGE) {
   const noise = Math.sqrt(1000 / (a.windowMs ?? Infinity) + 1000 / (b.windowMs ?? Infinity));
-  return Math.sqrt(b[of] ?? b.rate) - Math.sqrt(factor * (a[of] ?? a.rate)) > doubt * noise;
+  return Math.sqrt(b[of] ?? 0) - Math.sqrt(factor * (a[of] ?? 0)) > doubt * noise;
 }

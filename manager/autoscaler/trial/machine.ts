@@ -35,10 +35,8 @@ export function advance(known: CapacityState, objective: Objective, fleet: Fleet
   if (bottleneck?.after !== undefined) {
     return reviewBottleneck(state, bottleneck, bottleneck.after, objective, fleet);
   }
-  // Version 0.5.0 also stored bottlenecks without `after`.
-  const steady = trial || bottleneck ? { ...state, ...NO_FINDING } : state;
-  const step = objective.start(steady);
-  return step ? { ...steady, trial: begun(step, fleet) } : objective.learn(steady);
+  const step = objective.start(state);
+  return step ? { ...state, trial: begun(step, fleet) } : objective.learn(state);
 }
 
 const NO_FINDING = { trial: undefined, bottleneck: undefined } as const;

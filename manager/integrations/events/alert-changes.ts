@@ -43,8 +43,6 @@ export function alertChangeOf(
   if (action === 'remove') return isMatch ? 'end' : undefined;
   if (previous === undefined || !matches(previous, filter)) return isMatch ? 'begin' : undefined;
   if (!isMatch) return 'mute';
-  // The record of an older leader has no details. Adding them does not change the problem.
-  const hasRecurred =
-    (object.details?.sinceMs ?? 0) > (previous.details?.sinceMs ?? Number.POSITIVE_INFINITY);
+  const hasRecurred = problemOf(object).sinceMs > problemOf(previous).sinceMs;
   return hasRecurred || rankOf(object) < rankOf(previous) ? 'escalate' : undefined;
 }

@@ -1,6 +1,5 @@
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { problemId } from '../../../shared/problems/problem.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { createAction, updateAction } from '../../store/tables.ts';
@@ -36,10 +35,7 @@ export class Position {
     const stored = deps.store.get('sink', id);
     this.#index = stored?.acknowledgedIndex ?? firstIndex;
     this.#repeatedAtMs = stored?.repeatedAtMs ?? 0;
-    // A leader before version 0.4.0 drops the failure from the record, but leaves the problem.
-    const failure =
-      stored?.failure ?? deps.store.get('alert', problemId('sink-failing', id))?.message;
-    this.#failure = failure || undefined;
+    this.#failure = stored?.failure || undefined;
     if (stored === undefined) this.#wakeup.notify();
   }
 

@@ -171,11 +171,12 @@ function truncated(change: TaskStatusChange): TaskStatusChange {
   const clip = (text: string) => text.slice(0, TEXT_MAX_CHARACTERS);
   // The fields of the code contain the same long text, so they are shortened too.
   const known = taskReason(status);
-  const short = known && clipReason(known, TEXT_MAX_CHARACTERS);
   const texts = { message: clip(message), err: clip(err) };
-  const code = short && encodeReason(short, texts.err || texts.message);
-  const fits = code !== undefined && code.fields.length <= 2 * TEXT_MAX_CHARACTERS;
-  return { taskId, status: { ...status, ...texts, reason: fits ? code : undefined } };
+  // JSON needs six characters for a control character, so a field can have to be much shorter than the text.
+  const code = [TEXT_MAX_CHARACTERS, TEXT_MAX_CHARACTERS / 8]
+    .map((length) => known && encodeReason(clipReason(known, length), texts.err || texts.message))
+    .find((one) => one !== undefined && one.fields.length <= 2 * TEXT_MAX_CHARACTERS);
+  return { taskId, status: { ...status, ...texts, reason: code } };
 }
 
 function clipReason(reason: Reason, length: number): Reason {

@@ -19,7 +19,6 @@ import {
   waitingState,
 } from '../../../shared/project/wait/service-state.ts';
 import { beginWait, checkWait, type WaitTimes } from '../../../shared/project/wait/wait.ts';
-import { legacyOmission } from '../../../shared/reasons/legacy.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import type { Handover } from '../../safety/writers.ts';
 import type { Handovers } from './handovers.ts';
@@ -192,12 +191,11 @@ export function step(
 
 /** Returns the last effect of a release whose services are ready. An undo fails if it had to omit a service. */
 function endOf(release: Release, states: ServiceStates): Effect {
-  const { failedService: service, warnings } = release;
+  const { failedService: service, omission: message = '' } = release;
   if (service === '') {
     const unchecked = uncheckedWarnings(states, needsOf(release));
     return { kind: 'finish', warnings: [...unreadyWarnings(states), ...unchecked] };
   }
-  const message = release.omission ?? legacyOmission(warnings, service);
   return { kind: 'fail', message, service, taskId: '', undoes: false };
 }
 

@@ -317,7 +317,7 @@ test('the client accepts every command that a message of the product names', asy
   const root = fileURLToPath(new URL('../../../', import.meta.url));
   let count = 0;
   for await (const file of glob('{agent,cli,manager,shared,web}/**/*.ts', { cwd: root })) {
-    if (file === 'shared/reasons/legacy.ts') continue;
+    if (file.startsWith('shared/migrations/')) continue;
     for (const [, line = ''] of readFileSync(root + file, 'utf8').matchAll(
       /"shoal ([a-z][^"\n]+)"/g,
     )) {

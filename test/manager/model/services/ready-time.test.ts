@@ -21,7 +21,3 @@ test('withReadyTime() keeps the time of the first ready status while the task ru
   });
   t.deepEqual(times, [undefined, 2, 2, 2, 2, undefined]);
 });
-
-test('withReadyTime() uses the last status that an older leader has stored', (t) => {
-  t.is(withReadyTime(running(9, true), running(2, true)).readyAtMs, 2);
-});
