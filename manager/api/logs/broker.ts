@@ -19,7 +19,6 @@ import type { WatchableStore } from '../../store/types.ts';
 import { delayedBy, Positions } from './positions.ts';
 import { resolveSelector, tasksByNode } from './select.ts';
 import { LocalSubscription, NODE_TIMEOUT_MS, type PublicationEnd } from './subscription.ts';
-import { toBatch } from './wire.ts';
 
 /** Access to the agents connected to this manager. The dispatcher implements it. */
 interface LogSessions {
@@ -50,8 +49,6 @@ export type LogBrokerDeps = Readonly<{
 type Round = Readonly<{
   /** Nodes that have sent all their logs. */
   ends: readonly LogNodeEnd[];
-  /** True if a manager of an older version did not report which nodes finished, so missing logs cannot be detected. */
-  isWithoutEnds: boolean;
   hasRead: boolean;
 }>;
 
@@ -128,7 +125,6 @@ export class LogBroker {
       for (const { nodeId, error } of round.ends) {
         if (missing.delete(nodeId) && error !== '') reasons.push(`node ${nodeId}: ${error}`);
       }
-      if (round.isWithoutEnds) break;
       if (round.hasRead) progressMs = clock.monotonicMs();
       const isTimedOut = clock.monotonicMs() - progressMs >= NODE_TIMEOUT_MS;
       for (const nodeId of [...missing.keys()]) {
@@ -159,7 +155,7 @@ export class LogBroker {
     const stop = new AbortController();
     const anySignal = AbortSignal.any([signal, stop.signal]);
     const merged = new Channel<LogBatch>(MERGE_CAPACITY);
-    const round = { ends: [] as LogNodeEnd[], isWithoutEnds: false, hasRead: false };
+    const round = { ends: [] as LogNodeEnd[], hasRead: false };
     const unfinished = nodeIds && new Set(nodeIds);
     const part = async (batches: AsyncIterable<LogBatch>) => {
       for await (const batch of batches) {
@@ -174,10 +170,7 @@ export class LogBroker {
       part(this.local(subscription, anySignal)),
       ...agentClusterInfo(store)
         .managers.filter((manager) => manager.nodeId !== nodeId)
-        .map(async ({ address }) => {
-          const isOld = await this.#peerPart(address, subscription, part, anySignal);
-          if (isOld) round.isWithoutEnds = true;
-        }),
+        .map(({ address }) => this.#peerPart(address, subscription, part, anySignal)),
     ]);
     // If the local stream fails, `await all` below rethrows the error to the client.
     all.then(
@@ -228,7 +221,7 @@ export class LogBroker {
       if (signal.aborted) return;
       subscription.start();
       check();
-      yield { messages: [], ends: [] }; // an empty `ends` shows that this manager's version reports finished nodes
+      yield { messages: [], ends: [] }; // confirms the start to the manager that has forwarded the subscription
       yield* subscription.batches;
       yield { messages: [], ends: subscription.ends };
     } finally {
@@ -254,7 +247,7 @@ export class LogBroker {
         }
         if (!(await subscription.publish(nodeId, publication.messages))) return;
         if (publication.done) {
-          end = { kind: 'done', error: publication.error, isResumed: publication.resumed };
+          end = { kind: 'done', error: publication.error };
           return;
         }
       }
@@ -265,46 +258,42 @@ export class LogBroker {
 
   /**
    * Streams the logs that another manager collects from its agents. An unreachable manager has no agent sessions, so it
-   * is skipped, or retried when following. Returns true if that manager runs an older version that does not report
-   * which nodes finished.
+   * is skipped, or retried when following.
    */
   async #peerPart(
     address: string,
     subscription: LogSubscription,
     part: (batches: AsyncIterable<LogBatch>) => Promise<void>,
     signal: AbortSignal,
-  ): Promise<boolean> {
+  ): Promise<void> {
     const { peers, clock, log } = this.#deps;
     const startMs = clock.monotonicMs();
     let request = subscription;
     while (!signal.aborted) {
       let hasStarted = false;
-      let isOld = true;
       try {
         const messages = peers.logs(address, request, signal);
         await part(
           (async function* () {
-            for await (const message of messages) {
+            for await (const { batch } of messages) {
               hasStarted = true;
-              if (message.batch !== undefined) isOld = false;
-              yield toBatch(message);
+              if (batch !== undefined) yield batch;
             }
           })(),
         );
-        return isOld;
+        return;
       } catch (error) {
-        if (signal.aborted) return false;
+        if (signal.aborted) return;
         log.warn('failed to read logs from another manager', {
           manager: address,
           error: messageOf(error),
         });
-        if (subscription.options?.follow !== true) return false;
-        if (hasStarted) return part(emptyStream()).then(() => false);
+        if (subscription.options?.follow !== true) return;
+        if (hasStarted) return await part(emptyStream());
         await sleepOrAbort(clock, PEER_RETRY_MS, signal);
         request = delayedBy(subscription, clock.monotonicMs() - startMs);
       }
     }
-    return false;
   }
 }
 
@@ -312,10 +301,7 @@ async function* emptyStream(): AsyncGenerator<LogBatch> {
   yield* [];
 }
 
-/**
- * Returns the subscription resumed from `positions`. Older managers and agents ignore `resume` and send only new log
- * lines.
- */
+/** Returns the subscription resumed from `positions`. */
 function resumed(first: LogSubscription, positions: Positions): LogSubscription {
   const { options } = first;
   if (options === undefined) return first;

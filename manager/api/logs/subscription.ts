@@ -28,7 +28,7 @@ type NodeRequest = {
 
 /** How a node's stream ended. `broken` means that it was interrupted and more logs may exist. */
 export type PublicationEnd = Readonly<
-  { kind: 'done'; error: string; isResumed: boolean } | { kind: 'broken' }
+  { kind: 'done'; error: string } | { kind: 'broken' }
 >;
 
 export type SubscriptionDeps = Readonly<{
@@ -134,9 +134,7 @@ export class LocalSubscription {
     if (end.kind === 'broken') {
       this.#logEarlyEnd(nodeId, 'the stream was interrupted');
       if (this.isFollowing) this.batches.close();
-    } else if (this.#subscription.resume === undefined || end.isResumed) {
-      this.ends.push({ nodeId, error: end.error });
-    } // otherwise an agent of an older version ignored `resume` and sent no logs
+    } else this.ends.push({ nodeId, error: end.error });
     if (this.isFollowing || request.publishing > 0) return;
     this.#requests.delete(nodeId);
     this.#endWhenDone();

@@ -1,21 +1,8 @@
-import { LogBatch, LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
+import { type LogBatch, LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
 
 const NOTHING = LogMessage.fromPartial({});
 
-/**
- * Converts batches of log lines to RPC messages: one per batch, or one per line for an older manager that does not
- * support batches.
- */
-export async function* toMessages(
-  batches: AsyncIterable<LogBatch>,
-  isBatched: boolean,
-): AsyncGenerator<LogMessage> {
-  for await (const batch of batches) {
-    if (isBatched) yield { ...NOTHING, batch };
-    else yield* batch.messages;
-  }
-}
-
-export function toBatch(message: LogMessage): LogBatch {
-  return message.batch ?? LogBatch.fromPartial({ messages: [message] });
+/** Converts each batch of log lines to one RPC message. */
+export async function* toMessages(batches: AsyncIterable<LogBatch>): AsyncGenerator<LogMessage> {
+  for await (const batch of batches) yield { ...NOTHING, batch };
 }

@@ -380,7 +380,7 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         const batches = controlFor(caller).logs(request, signal, (...args) =>
           logs.subscribe(...args),
         );
-        yield* toMessages(batches, request.batched);
+        yield* toMessages(batches);
       }),
     ),
     backup: handleServerStream(

@@ -71,7 +71,7 @@ export function peerHandlers(methods: Methods, { members, leader, logs, audit }:
     ),
     logs: handleServerStream(
       methods.stream(PeerService.logs.path, (request, signal) =>
-        toMessages(logs.local(request, signal), request.batched),
+        toMessages(logs.local(request, signal)),
       ),
     ),
   } satisfies Parameters<typeof RpcServer.prototype.serve<typeof PeerService>>[1];

@@ -248,11 +248,10 @@ test('a node that cannot resume a broken stream is reported', async (t) => {
   const { end } = reading(the.broker.subscribe(request(), new AbortController().signal));
   for (let i = 0; i < 100; i++) {
     await settle();
-    // An older agent that cannot resume sends nothing the second time.
     const messages = i === 0 ? [line('t1', 'a')] : [];
     await the.broker.publish(
       'n1',
-      publications(the.sessions.lastId, messages, i === 0 ? undefined : { done: true }),
+      publications(the.sessions.lastId, messages),
     );
     await the.clock.advance(250);
   }
@@ -365,16 +364,6 @@ test('the subscription is forwarded to the other managers with the same id', asy
     ['m2:2377'],
   );
   t.deepEqual(the.asked[0]?.subscription.selector?.serviceIds, ['svc'], 'names are resolved once');
-});
-
-test('single lines from an older manager without batching are delivered without an error', async (t) => {
-  const the = await setUp([task('t1', 'n1')], []);
-  the.peer.answer = async function* () {
-    yield { ...line('t1', 'far'), nodeId: 'n1' };
-  };
-  const { lines, end } = reading(the.broker.subscribe(request(), new AbortController().signal));
-  t.is(await end, '');
-  t.deepEqual(lines, ['n1/t1: far']);
 });
 
 test('an unreachable manager does not affect the remaining logs', async (t) => {
