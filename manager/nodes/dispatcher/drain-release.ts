@@ -125,13 +125,10 @@ export class DrainRelease {
         await sleepOrAbort(clock, POLL_MS, signal);
         continue;
       }
-      const { behind, lagging } = await this.#queryLeader(request, signal);
+      const { lagging } = await this.#queryLeader(request, signal);
       const awaited = lagging.filter(({ givenUp }) => !givenUp);
       if (awaited.length === 0) {
-        // A leader of an older version only sets `behind`.
-        const nodes = (
-          lagging.length > 0 ? lagging.map((node) => this.#describe(node)) : behind
-        ).join(', ');
+        const nodes = lagging.map((node) => this.#describe(node)).join(', ');
         if (nodes !== '') {
           log.warn('stopping tasks although some nodes may still route connections to them', {
             nodes,
@@ -178,6 +175,6 @@ export class DrainRelease {
         await sleepOrAbort(clock, RETRY_MS, signal);
       }
     }
-    return { behind: [], lagging: [] };
+    return { lagging: [] };
   }
 }

@@ -75,9 +75,7 @@ export class FanOut {
     this.#pacer.request();
   }
 
-  /**
-   * Creates the outbox of a session. `hello` is undefined if the agent does not support frames.
-   */
+  /** Creates the outbox of a session. `hello` lists the topics that the agent holds. */
   openOutbox(nodeId: string, hello: TopicsHello | undefined): Outbox {
     const { store, drains, limits } = this.#deps;
     const [index, resumePoints] = [this.#index, this.#resumePoints];
@@ -91,11 +89,9 @@ export class FanOut {
       isTokenAging: (revision) => resumePoints.isAging(revision),
       drainRevision: () => drains.revision,
     };
-    if (hello === undefined)
-      return new Outbox(source, this.#topics, { ...limits, format: 'items' });
-    const revision = resumePoints.revisionOf(hello.resumeToken);
-    const resume = revision === undefined ? undefined : { topics: hello.held, revision };
-    return new Outbox(source, this.#topics, { ...limits, format: 'frames', resume });
+    const revision = resumePoints.revisionOf(hello?.resumeToken ?? '');
+    const resume = revision === undefined ? undefined : { topics: hello?.held ?? [], revision };
+    return new Outbox(source, this.#topics, { ...limits, resume });
   }
 
   /** Returns the nodes that receive the endpoints of any of the networks. */

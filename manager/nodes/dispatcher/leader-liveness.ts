@@ -105,7 +105,7 @@ export class LeaderLiveness implements Presence {
       await Promise.race([wait.done, aborted(until)]);
       const lagging = waits.close(wait, progress, clock.monotonicMs());
       if (this.#ended.signal.aborted) throw new NotLeaderError(undefined);
-      return { behind: lagging.map(({ nodeId }) => nodeId), lagging };
+      return { lagging };
     } finally {
       timer.cancel();
       over.abort();

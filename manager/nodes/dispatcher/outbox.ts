@@ -1,5 +1,5 @@
-import type { Parts } from './topic-encoding.ts';
-import type { TopicFormat, Topics } from './topics.ts';
+import { endFrame, type Parts } from './topic-encoding.ts';
+import type { Topics } from './topics.ts';
 import { CHUNK_MAX_BYTES, changesPart, encodeAssignments, encodeRemoval } from './wire.ts';
 
 /** Provides the assignments of one node. */
@@ -24,7 +24,7 @@ export interface ItemSource {
 
 export type TopicSource = Pick<
   Topics,
-  'hasChanged' | 'hasUrgentChange' | 'delta' | 'snapshot' | 'removal'
+  'hasChanged' | 'hasUrgentChange' | 'delta' | 'snapshot'
 >;
 
 /** With more pending keys than this, the outbox discards the keys and resends the complete set of assignments. */
@@ -34,7 +34,6 @@ export type OutboxLimits = Readonly<{ chunkMaxBytes?: number; dirtyMaxKeys?: num
 
 export type OutboxOptions = OutboxLimits &
   Readonly<{
-    format: TopicFormat;
     /** The topics that the agent holds from an earlier session, and the store index that they reflect. */
     resume?: Readonly<{ topics: readonly string[]; revision: number }> | undefined;
   }>;
@@ -60,7 +59,6 @@ type Update = {
 export class Outbox {
   readonly #source: ItemSource;
   readonly #topics: TopicSource;
-  readonly #format: TopicFormat;
   readonly #chunkMaxBytes: number;
   readonly #dirtyMaxKeys: number;
   readonly #dirty = new Set<string>();
@@ -80,7 +78,6 @@ export class Outbox {
   constructor(source: ItemSource, topics: TopicSource, options: OutboxOptions) {
     this.#source = source;
     this.#topics = topics;
-    this.#format = options.format;
     this.#chunkMaxBytes = options.chunkMaxBytes ?? CHUNK_MAX_BYTES;
     this.#dirtyMaxKeys = options.dirtyMaxKeys ?? DIRTY_MAX_KEYS;
     this.#held = new Set(options.resume?.topics);
@@ -137,17 +134,14 @@ export class Outbox {
     this.#update = isLast ? undefined : update;
     // The agent reaches the revision only with the last message.
     if (isLast) this.#sentRevision = update.revision;
-    const hasFrames = this.#format === 'frames';
     const head = {
       complete: isComplete,
-      // An agent without support for frames joins only the messages of a complete set.
-      more: !isLast && (isComplete || hasFrames),
+      more: !isLast,
       appliesTo: this.#sequence,
       resultsIn: ++this.#sequence,
       revision: this.#sentRevision,
     };
     const changes = parts.slice(Math.max(start, frameCount), end);
-    if (!hasFrames) return encodeAssignments(head, changes);
     return encodeAssignments(head, changes, {
       frames: parts.slice(start, Math.min(end, frameCount)),
       resumeToken: update.resumeToken,
@@ -168,7 +162,7 @@ export class Outbox {
   #isUpToDate(): boolean {
     if (this.#hasOwnChanges() || this.#hasProxyChanges()) return false;
     for (const topic of this.#held) if (this.#topics.hasChanged(topic, this.#cursor)) return false;
-    return this.#format === 'items' || !this.#source.isTokenAging(this.#cursor);
+    return !this.#source.isTokenAging(this.#cursor);
   }
 
   #build(): Update | undefined {
@@ -181,10 +175,9 @@ export class Outbox {
     if (proxyDelta === undefined) this.relist();
     const mayDiffer = this.#needsCompleteSet || this.#hasFollowChanged;
     const followed = mayDiffer ? new Set(source.followedTopics()) : this.#held;
-    const changed = this.#needsCompleteSet ? undefined : this.#changedTopics(followed);
-    const isComplete = changed === undefined;
-    const parts = changed ?? this.#allTopics(followed);
-    const frameCount = this.#format === 'frames' ? parts.length : 0;
+    const isComplete = this.#needsCompleteSet;
+    const parts = this.#frames(followed, isComplete);
+    const frameCount = parts.length;
     parts.push(...(isComplete ? this.#allProxyItems() : (proxyDelta ?? [])));
     for (const key of tasksLast(isComplete ? source.keys() : this.#dirty)) {
       const change = source.encodedChange(key) ?? (isComplete ? undefined : encodeRemoval(key));
@@ -205,34 +198,22 @@ export class Outbox {
     return this.#proxyTopic === undefined ? [] : this.#topics.snapshot(this.#proxyTopic, 'items');
   }
 
-  /** Returns the topics of an incremental update, or undefined if only a complete set can update the agent. */
-  #changedTopics(followed: ReadonlySet<string>): Uint8Array[] | undefined {
-    const [topics, cursor, format] = [this.#topics, this.#cursor, this.#format];
+  /**
+   * Returns the frames of an update. A topic that the agent holds needs only its changes. A complete set has a frame for
+   * every followed topic, and the agent drops its other topics.
+   */
+  #frames(followed: ReadonlySet<string>, isComplete: boolean): Uint8Array[] {
+    const [topics, cursor] = [this.#topics, this.#cursor];
     const parts: Uint8Array[] = [];
     for (const topic of followed) {
       const isHeld = this.#held.has(topic);
-      if (isHeld && !topics.hasChanged(topic, cursor)) continue;
-      const delta = isHeld ? topics.delta(topic, cursor, format) : undefined;
-      // Without frames, a snapshot does not remove the items that no longer exist.
-      if (isHeld && delta === undefined && format === 'items') return undefined;
-      parts.push(...(delta ?? topics.snapshot(topic, format)));
+      if (isHeld && !isComplete && !topics.hasChanged(topic, cursor)) continue;
+      const delta = isHeld ? topics.delta(topic, cursor, 'frames') : undefined;
+      parts.push(...(delta ?? topics.snapshot(topic, 'frames')));
     }
-    for (const topic of this.#held) {
-      const removal = followed.has(topic) ? [] : topics.removal(topic, cursor, format);
-      if (removal === undefined) return undefined;
-      parts.push(...removal);
-    }
+    if (!isComplete)
+      for (const topic of this.#held) if (!followed.has(topic)) parts.push(endFrame(topic));
     return parts;
-  }
-
-  /** Returns the topics of a complete set. With frames, a topic that the agent holds needs only its changes. */
-  #allTopics(followed: ReadonlySet<string>): Uint8Array[] {
-    const [topics, format] = [this.#topics, this.#format];
-    return [...followed].flatMap((topic) => {
-      const isHeld = format === 'frames' && this.#held.has(topic);
-      const delta = isHeld ? topics.delta(topic, this.#cursor, format) : undefined;
-      return delta ?? topics.snapshot(topic, format);
-    });
   }
 }
 

@@ -14,8 +14,8 @@ import type { Outbox } from './outbox.ts';
 import { encodeMessage } from './wire.ts';
 
 /**
- * A heartbeat triggers the sending of deferred changes only if the session has had no assignments for this long. Older
- * agents answer each update with a heartbeat, which would otherwise trigger the next update.
+ * A heartbeat triggers the sending of deferred changes only if the session has had no assignments for this long. While
+ * a task drains, agents answer each update with a heartbeat, which would otherwise trigger the next update.
  */
 const DEFERRED_INTERVAL_MS = 500;
 /** How long a departing session waits for its node to be marked as down. The agent waits for 1 s when it shuts down. */
@@ -60,7 +60,7 @@ export class DispatcherSession {
   readonly #nextImages: SessionDeps['nextImages'];
   readonly #wakeup = new WakeSignal();
   readonly #up = Promise.withResolvers<void>();
-  /** Undefined if the agent does not support topic frames. */
+  /** The topics that the agent holds from an earlier session. */
   #topics: TopicsHello | undefined;
   #openOutbox: ((topics: TopicsHello | undefined) => Outbox) | undefined;
   #outbox: Outbox | undefined;
@@ -100,7 +100,7 @@ export class DispatcherSession {
     this.#up.resolve();
   }
 
-  /** Records the agent's request for topic frames. Only the first hello of a session selects the format. */
+  /** Records the topics that the agent holds. Only the first hello of a session counts. */
   requestTopics(topics: TopicsHello | undefined): void {
     if (this.hello === undefined) this.#topics = topics;
   }
@@ -234,7 +234,7 @@ export class DispatcherSession {
           sessionId: this.id,
           heartbeatPeriodMs: welcome.heartbeatPeriodMs(),
           update: this.#update(),
-          topics: this.#topics && true,
+          topics: true,
         },
       });
     }

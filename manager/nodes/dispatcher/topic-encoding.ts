@@ -25,7 +25,7 @@ export interface TopicContent {
 /** Encoded parts of a message, in order. They are shared between sessions and must not be modified. */
 export type Parts = readonly Uint8Array[];
 
-/** Encodes the current items of a topic in one of the two session formats. */
+/** Encodes the current items of a topic in one format. */
 export interface TopicEncoding {
   snapshot(topic: string): Parts;
   /** `changes` has the changed keys, each with true if only the item's readiness changed. */
@@ -35,7 +35,7 @@ export interface TopicEncoding {
 /** A part ends when it reaches this size, so that a large topic can be split across messages. */
 const PART_BYTES = 64 * 1024;
 
-/** Encodes topics as `AssignmentChange`s, for agents that do not support frames. */
+/** Encodes topics as `AssignmentChange`s. The items of the proxies have no compact records. */
 export class ItemEncoding implements TopicEncoding {
   readonly #content: TopicContent;
 
@@ -51,10 +51,6 @@ export class ItemEncoding implements TopicEncoding {
   delta(_topic: string, changes: ReadonlyMap<string, boolean>): Parts {
     const encode = (key: string) => this.#content.encodedSharedItem(key) ?? encodeRemoval(key);
     return joinChanges(changes.keys(), encode);
-  }
-
-  removals(keys: Iterable<string>): Parts {
-    return joinChanges(keys, encodeRemoval);
   }
 }
 

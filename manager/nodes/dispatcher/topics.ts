@@ -1,6 +1,5 @@
 import { getOrCreate } from './node-dependencies.ts';
 import {
-  endFrame,
   FrameEncoding,
   ItemEncoding,
   type Parts,
@@ -8,8 +7,8 @@ import {
 } from './topic-encoding.ts';
 import { type ChangeKind, TopicLog } from './topic-log.ts';
 
-/** The format of a session's topics. `items` is for agents that do not support frames. */
-export type TopicFormat = 'frames' | 'items';
+/** The encoding of a topic. The proxies' topics are sent as ordinary items, and the others as frames. */
+type TopicFormat = 'frames' | 'items';
 
 /** The topic of the HTTP proxies' items. It is always sent in the format `items`, so agents never see its name. */
 export const PROXY_TOPIC = 'proxy';
@@ -142,19 +141,6 @@ export class Topics {
     const parts = this.#encodings[format].snapshot(name);
     snapshots[format] = { parts, revision: this.#view.index, position: log.end };
     return parts;
-  }
-
-  /**
-   * Returns the parts that remove a topic from an agent, or undefined if the keys that the agent holds at its cursor are
-   * no longer known.
-   */
-  removal(name: string, cursor: number, format: TopicFormat): Parts | undefined {
-    if (format === 'frames') return [endFrame(name)];
-    const log = this.#topics.get(name)?.log;
-    const position = log?.positionAfter(cursor);
-    if (log === undefined || position === undefined) return undefined;
-    const keys = new Set([...this.#content.keysOfTopic(name), ...log.changesFrom(position).keys()]);
-    return this.#encodings.items.removals(keys);
   }
 
   /** Returns a topic without the cached frames whose abbreviations of hosts may be outdated. */

@@ -38,9 +38,9 @@ export type EncodedTopics = Omit<TopicUpdate, 'frames'> &
 export function encodeAssignments(
   head: AssignmentsHead,
   changes: readonly Uint8Array[],
-  topics?: EncodedTopics,
+  topics: EncodedTopics,
 ): Uint8Array {
-  const topicsSize = topics === undefined ? 0 : sizeOfTopics(topics);
+  const topicsSize = sizeOfTopics(topics);
   const size =
     numberSize(Number(head.complete)) +
     numberSize(head.appliesTo) +
@@ -48,7 +48,7 @@ export function encodeAssignments(
     numberSize(head.revision) +
     numberSize(Number(head.more)) +
     totalSize(changes) +
-    (topics === undefined ? 0 : fieldSize(topicsSize));
+    fieldSize(topicsSize);
   const out = Buffer.allocUnsafe(fieldSize(size));
   let at = writeTagged(out, 0, ASSIGNMENTS_TAG, size);
   at = writeNumber(out, at, COMPLETE_TAG, Number(head.complete));
@@ -57,7 +57,6 @@ export function encodeAssignments(
   at = writeNumber(out, at, REVISION_TAG, head.revision);
   at = writeParts(out, at, changes);
   at = writeNumber(out, at, MORE_TAG, Number(head.more));
-  if (topics === undefined) return out;
   at = writeParts(out, writeTagged(out, at, TOPICS_TAG, topicsSize), topics.frames);
   at = writeTagged(out, at, RESUME_TOKEN_TAG, topics.resumeToken.length);
   at += out.write(topics.resumeToken, at, 'latin1');

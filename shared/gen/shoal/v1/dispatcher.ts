@@ -295,7 +295,7 @@ export interface AgentMessage {
 export interface Hello {
   description: NodeDescription | undefined;
   address: string;
-  /** Set if the agent supports topic frames. */
+  /** Always set. Without it, a manager of 0.7.0 sends no topic frames. */
   topics?: TopicsHello | undefined;
 }
 
@@ -369,7 +369,7 @@ export interface Welcome {
   update:
     | SessionUpdate
     | undefined;
-  /** True if the session uses topic frames. The agent then reports its applied revision early only on request. */
+  /** Always true. Without it, an agent of 0.7.0 reports its applied revision after every update. */
   topics?: boolean | undefined;
 }
 
@@ -471,9 +471,9 @@ export interface Assignments {
   /** Store index that this state reflects. */
   revision: number;
   changes: AssignmentChange[];
-  /** True if the update continues in the next message. Without topic frames, this is set only for a complete set. */
+  /** True if the update continues in the next message. */
   more: boolean;
-  /** Set in every message of a session that uses topic frames. `changes` then has only the items outside topics. */
+  /** Set in every message of a session. `changes` has only the items outside topics. */
   topics?: TopicUpdate | undefined;
 }
 

@@ -26,19 +26,13 @@ export interface LogSubscription {
   options:
     | LogOptions
     | undefined;
-  /**
-   * Set to continue an interrupted stream. `options.tail` is then 0, for the benefit of older versions that ignore this
-   * field.
-   */
+  /** Set to continue an interrupted stream. `options.tail` is then 0. */
   resume:
     | LogResume
     | undefined;
-  /** True if the reader supports `LogMessage.batch`. */
+  /** Always true. Only managers of 0.7.0 read it. */
   batched: boolean;
-  /**
-   * True if the reader supports `LogMessage.block`. A manager of an older version drops this field when it forwards the
-   * subscription, so an agent sends blocks only if the reader and every manager in between support them.
-   */
+  /** Always true. Without it, an agent of 0.7.0 sends single lines. */
   acceptsBlocks?:
     | boolean
     | undefined;
@@ -76,14 +70,11 @@ export interface LogMessage {
   data: Buffer;
   /** True if the line exceeds the entry limit (16 KiB) and continues in the task's next message on the same stream. */
   partial: boolean;
-  /** If set, all other fields are empty. Sent only if the subscription has `batched`. */
+  /** If set, all other fields are empty. Managers send only such messages. */
   batch:
     | LogBatch
     | undefined;
-  /**
-   * If set, the message holds several lines of the task, and `stream`, `at`, `data` and `partial` are empty. Sent only if
-   * the subscription has `accepts_blocks`.
-   */
+  /** If set, the message holds several lines of the task, and `stream`, `at`, `data` and `partial` are empty. */
   block?: LogBlock | undefined;
 }
 
@@ -125,7 +116,7 @@ export interface LogPublication {
   /** Set on the agent's last message. `error` is set if the stream ended abnormally. */
   done: boolean;
   error: string;
-  /** True if the agent continued from the positions in the subscription's `resume`. */
+  /** True if the agent continued from the positions in the subscription's `resume`. Only managers of 0.7.0 read it. */
   resumed: boolean;
 }
 

@@ -143,10 +143,7 @@ export interface SteadySessions {
 }
 
 export interface LivenessResponse {
-  /**
-   * True if the leader has received the whole series so far. Otherwise the next digest must start a new series. An
-   * older leader never sets this field, and therefore always receives all sessions.
-   */
+  /** True if the leader has received the whole series so far. Otherwise the next digest must start a new series. */
   continuesSeries?:
     | boolean
     | undefined;
@@ -176,8 +173,6 @@ export interface AwaitAppliedRequest {
 
 export interface AwaitAppliedResponse {
   /** Nodes that have not reported the revision yet. Empty if all have. */
-  behind: string[];
-  /** The same nodes, with details. Older managers do not set this field. */
   lagging: LaggingNode[];
 }
 
@@ -1578,14 +1573,11 @@ export const AwaitAppliedRequest: MessageFns<AwaitAppliedRequest> = {
 };
 
 function createBaseAwaitAppliedResponse(): AwaitAppliedResponse {
-  return { behind: [], lagging: [] };
+  return { lagging: [] };
 }
 
 export const AwaitAppliedResponse: MessageFns<AwaitAppliedResponse> = {
   encode(message: AwaitAppliedResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.behind) {
-      writer.uint32(10).string(v!);
-    }
     for (const v of message.lagging) {
       LaggingNode.encode(v!, writer.uint32(18).fork()).join();
     }
@@ -1605,14 +1597,6 @@ export const AwaitAppliedResponse: MessageFns<AwaitAppliedResponse> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.behind.push(reader.string());
-            continue;
-          }
           case 2: {
             if (tag !== 18) {
               break;
@@ -1638,7 +1622,6 @@ export const AwaitAppliedResponse: MessageFns<AwaitAppliedResponse> = {
   },
   fromPartial(object: DeepPartial<AwaitAppliedResponse>): AwaitAppliedResponse {
     const message = createBaseAwaitAppliedResponse();
-    message.behind = object.behind?.map((e) => e) || [];
     message.lagging = object.lagging?.map((e) => LaggingNode.fromPartial(e)) || [];
     return message;
   },

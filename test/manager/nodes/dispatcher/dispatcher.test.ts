@@ -1,4 +1,5 @@
 import test from 'ava';
+import { TopicDecoder } from '../../../../agent/cluster/session/topic-decoder.ts';
 import { Dispatcher, LEADER_LEASE_MS } from '../../../../manager/nodes/dispatcher/dispatcher.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import type { ReadView } from '../../../../manager/store/types.ts';
@@ -45,6 +46,7 @@ class FakeAgent {
   end: 'open' | 'ended' | ShoalError = 'open';
   isReading = true;
   readonly #said: Said[] = [];
+  readonly #decoder = new TopicDecoder();
   #wake: () => void = () => undefined;
   #read: () => void = () => undefined;
   #isGone = false;
@@ -86,7 +88,7 @@ class FakeAgent {
     return this.heard.splice(0).map((message) => {
       if (message.$case === 'ack') return `ack ${message.value.sequence}`;
       if (message.$case !== 'assignments') return message.$case;
-      const keys = message.value.changes.map(({ key, item }) => (item ? key : `-${key}`));
+      const keys = this.#decoder.decode(message.value).changes.map(({ key, item }) => (item ? key : `-${key}`));
       return [message.value.complete ? 'complete' : 'changes', ...keys.sort()].join(' ');
     });
   }
@@ -279,15 +281,13 @@ test('an agent that stopped reading gets one merged change when it resumes', asy
   t.regex(came.join(), /task\/t1\b/);
 });
 
-test('the welcome confirms topics only to an agent that asked for them', async (t) => {
-  const { connect, dispatcher } = await setUp([assigned('t1')]);
-  const older = await connect('n2');
+test('an agent with an invalid resume token receives a complete set', async (t) => {
+  const { dispatcher } = await setUp([assigned('t1')]);
   const agent = new FakeAgent(dispatcher, 'n1');
   await settle(); // The hello can arrive after the session was admitted.
   const topics = { resumeToken: 'not a token', held: ['network/unknown'] };
   agent.say({ $case: 'hello', value: { description: undefined, address: '10.0.0.1', topics } });
   await settle();
-  t.like(older.heard, [{ value: { topics: undefined } }, { value: { topics: undefined } }]);
   t.like(agent.heard, [
     { value: { topics: true } },
     { value: { topics: { reportApplied: false } } },
@@ -730,7 +730,7 @@ test('a stopping backend drains until the leader confirms that all hosts have th
   );
   await clock.advance(500);
   t.is(lastOf(agent, 't1'), `${TaskState.SHUTDOWN} draining`);
-  asked[0]?.answer.resolve({ behind: [], lagging: [] });
+  asked[0]?.answer.resolve({ lagging: [] });
   await clock.advance(20);
   t.is(lastOf(agent, 't1'), `${TaskState.SHUTDOWN} free`);
   t.is(asked.length, 1);
@@ -769,7 +769,7 @@ test("tasks that stop together share one drain request, which omits other manage
   t.is(lastOf(other, 't3'), `${TaskState.SHUTDOWN} draining`);
   await clock.advance(1_000);
   t.is(asked.length, 2);
-  for (const { answer } of asked) answer.resolve({ behind: [], lagging: [] });
+  for (const { answer } of asked) answer.resolve({ lagging: [] });
   await clock.advance(20);
   t.is(lastOf(other, 't3'), `${TaskState.SHUTDOWN} free`);
   t.is(lastOf(agent, 't2'), `${TaskState.SHUTDOWN} free`);
@@ -782,12 +782,12 @@ test('a drain reports the hosts that the leader is still waiting for', async (t)
   await clock.advance(20);
   const hostname = store.get('node', 'n2')?.description?.hostname;
   const busy = { nodeId: 'n2', fault: '', givenUp: false };
-  asked[0]?.answer.resolve({ behind: ['n2'], lagging: [busy] });
+  asked[0]?.answer.resolve({ lagging: [busy] });
   await clock.advance(20);
   t.is(lastOf(agent, 't1'), `${TaskState.SHUTDOWN} draining ${hostname}`);
   t.is(asked.length, 2);
   const broken = { nodeId: 'n2', fault: 'nft: no', givenUp: true };
-  asked[1]?.answer.resolve({ behind: ['n2'], lagging: [broken] });
+  asked[1]?.answer.resolve({ lagging: [broken] });
   await clock.advance(20);
   t.is(lastOf(agent, 't1'), `${TaskState.SHUTDOWN} free`);
 });

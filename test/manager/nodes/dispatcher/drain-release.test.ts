@@ -56,7 +56,7 @@ async function restarted() {
   await settle();
   const end = async () => {
     stop.abort();
-    leader.resolve({ behind: [], lagging: [] });
+    leader.resolve({ lagging: [] });
     await running;
   };
   return { store, clock, asked, released, leader, release, end };
@@ -70,7 +70,7 @@ test('a restarted manager resumes its unfinished drains', async (t) => {
   t.deepEqual(asked[0]?.networkIds, ['a']);
   t.is(asked[0]?.revision, store.get('task', 'stops')?.meta?.version);
   t.deepEqual(released, []);
-  leader.resolve({ behind: [], lagging: [] });
+  leader.resolve({ lagging: [] });
   await settle();
   t.deepEqual(released, ['stops']);
   t.is(release.waitsFor('stops'), undefined);

@@ -46,7 +46,6 @@ export class Agent {
   readonly nodeId: string;
   readonly items: Mirror = new Map();
   manager: Manager | undefined;
-  usesFrames = true;
   receivedBytes = 0;
   appliedRevision = 0;
   /** The last message, before its frames were decoded. */
@@ -61,11 +60,10 @@ export class Agent {
     return this.manager?.sessions.get(this.nodeId);
   }
 
-  connect(manager: Manager, usesFrames = true): this {
+  connect(manager: Manager): this {
     this.manager?.sessions.delete(this.nodeId);
     this.manager = manager;
-    this.usesFrames = usesFrames;
-    const hello = usesFrames ? this.#decoder.hello() : undefined;
+    const hello = this.#decoder.hello();
     manager.sessions.set(this.nodeId, new Session(manager.fanOut.openOutbox(this.nodeId, hello)));
     return this;
   }

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import test from 'ava';
-import { isHeld, needsOf } from '../../../../manager/model/nodes/items.ts';
 import { AssignmentIndex } from '../../../../manager/nodes/dispatcher/assignments.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, removeAction } from '../../../../manager/store/tables.ts';
@@ -26,10 +25,9 @@ import { actionsOf, NODES, put, roundArbitrary, type Step } from './random-commi
 /** Returns the items as an agent decodes them. Frames omit the names of ingress endpoints. */
 function asReceived(
   items: Mirror,
-  usesFrames: boolean,
   ingressId = 'ingress',
 ): Map<string, unknown> {
-  const hasNoNames = usesFrames && items.has(keyOf.network(ingressId));
+  const hasNoNames = items.has(keyOf.network(ingressId));
   const received = new Map<string, unknown>();
   for (const [key, item] of items) {
     const decoded = AssignmentItem.decode(AssignmentItem.encode(item).finish());
@@ -55,7 +53,7 @@ const eventArbitrary = fc.oneof(
   },
   {
     weight: 3,
-    arbitrary: fc.record({ connect: agentNumber, to: managerNumber, frames: fc.nat(4) }),
+    arbitrary: fc.record({ connect: agentNumber, to: managerNumber }),
   },
   { weight: 2, arbitrary: fc.record({ heartbeat: agentNumber }) },
   { weight: 2, arbitrary: fc.record({ waitMs: fc.constantFrom(1, 20) }) },
@@ -95,7 +93,7 @@ class Cluster {
       const agent = this.#agent(event.read);
       for (let i = 0; i < event.messages; i++) agent.read((update) => this.#check(agent, update));
     } else if ('connect' in event) {
-      this.#agent(event.connect).connect(this.#catchUp(this.#manager(event.to)), event.frames > 0);
+      this.#agent(event.connect).connect(this.#catchUp(this.#manager(event.to)));
     } else if ('heartbeat' in event) this.#agent(event.heartbeat).session?.flush();
     else if ('waitMs' in event) await this.#clock.advance(event.waitMs);
     else if ('restore' in event) {
@@ -142,33 +140,16 @@ class Cluster {
     const manager = new Manager(this.#catchUp(stopped).store, this.#clock, this.#limits);
     this.#managers[number] = manager;
     for (const agent of this.#agents)
-      if (agent.manager === stopped) agent.connect(manager, agent.usesFrames);
+      if (agent.manager === stopped) agent.connect(manager);
   }
 
   #check(agent: Agent, update: Assignments): void {
-    if (!agent.session?.outbox.isSending) {
-      this.#assertAt(update.revision, agent);
-      return;
-    }
-    // An older agent applies each message of an update separately. A task must follow everything that it needs.
-    const tasks = update.changes.flatMap(({ item }) =>
-      item?.item?.$case === 'task' ? item.item.value : [],
-    );
-    if (tasks.length === 0) return;
-    const before = new Set(agent.items.keys());
-    while (agent.session.outbox.isSending) agent.read();
-    const needed = tasks.filter(isHeld).flatMap(keysNeededBy);
-    const late = [...agent.items.keys()].filter((key) => !before.has(key));
-    assert.deepEqual(
-      late.filter((key) => needed.includes(key) || key.startsWith('host/')),
-      [],
-    );
-    this.#assertAt(agent.message?.revision ?? 0, agent);
+    this.#assertAt(update.revision, agent);
   }
 
   #assertAt(revision: number, agent: Agent): void {
-    const actual = asReceived(agent.items, false);
-    assert.deepEqual(actual, asReceived(this.#expectedAt(revision, agent), agent.usesFrames));
+    const actual = asReceived(agent.items);
+    assert.deepEqual(actual, asReceived(this.#expectedAt(revision, agent)));
   }
 
   #expectedAt(revision: number, { nodeId }: Agent): Mirror {
@@ -182,15 +163,6 @@ class Cluster {
   #agent(number: number): Agent {
     return this.#agents[number] ?? assert.fail('no such agent');
   }
-}
-
-function keysNeededBy(task: Task): string[] {
-  const { networks, secrets, configs } = needsOf(task);
-  return [
-    ...[...networks].map(keyOf.network),
-    ...[...secrets].map(keyOf.secret),
-    ...[...configs].map(keyOf.config),
-  ];
 }
 
 test('every update equals the full computation, despite slow sessions, lagging managers and resumes', async (t) => {
@@ -264,7 +236,7 @@ async function published(nodeCount: number) {
       new AssignmentIndex(agent.manager?.store ?? first.store, silent),
       agent.nodeId,
     );
-    assert.deepEqual(asReceived(agent.items, false), asReceived(full, true, networkId));
+    assert.deepEqual(asReceived(agent.items, networkId), asReceived(full, networkId));
   };
   const dueCount = () => agents.filter(({ session }) => session?.isDue).length;
   return {

@@ -196,7 +196,7 @@ export async function openHosts(
       leader: {
         reportTaskStatuses: async () => undefined,
         reportSamples: async () => undefined,
-        awaitApplied: async () => ({ behind: [], lagging: [] }),
+        awaitApplied: async () => ({ lagging: [] }),
         reportLiveness: async (digest, signal) => {
           if (nodeId !== LEADER) {
             await sleep(clock, delayMs(nodeId, LEADER), signal);

@@ -86,12 +86,12 @@ test('encodeAssignments() produces the same bytes as the generated code', (t) =>
     fc.property(fc.array(fc.string({ maxLength: 300 }), { maxLength: 80 }), (keys) => {
       const changes = keys.map((key) => AssignmentChange.fromPartial({ key, item: host(key, 1) }));
       const head = { complete: true, more: false, appliesTo: 0, resultsIn: 1, revision: 7 };
-      const encoded = encodeAssignments(head, [
-        changesPart(changes.map((change) => AssignmentChange.encode(change).finish())),
-      ]);
-      const value = { ...head, changes };
+      const topics = { frames: [], resumeToken: 'token', reportApplied: true };
+      const parts = [changesPart(changes.map((change) => AssignmentChange.encode(change).finish()))];
+      const encoded = encodeAssignments(head, parts, topics);
+      const value = { ...head, changes, topics };
       t.deepEqual(ManagerMessage.decode(encoded), {
-        message: { $case: 'assignments', value: { ...value, topics: undefined } },
+        message: { $case: 'assignments', value },
       });
       t.is(encoded.length, encodeMessage({ $case: 'assignments', value }).length);
     }),
@@ -115,7 +115,6 @@ test('a reader converges to the current items regardless of when it reads', (t) 
         const items = new Items();
         for (let i = 0; i < atFirst; i++) items.versions.set(`host/${i}`, 1);
         const outbox = new Outbox(items, NO_TOPICS, {
-          format: 'items',
           chunkMaxBytes: 250,
           dirtyMaxKeys,
         });
@@ -147,14 +146,14 @@ test('a reader converges to the current items regardless of when it reads', (t) 
 });
 
 test('an empty assignment set is also sent', (t) => {
-  const outbox = new Outbox(new Items(), NO_TOPICS, { format: 'items', chunkMaxBytes: 1000 });
+  const outbox = new Outbox(new Items(), NO_TOPICS, { chunkMaxBytes: 1000 });
   const value = new Reader().take(t, outbox.next() ?? new Uint8Array());
   t.like(value, { complete: true, more: false, changes: { length: 0 }, revision: 1 });
 });
 
 test('a revision is reported only after everything up to it was sent', (t) => {
   const items = new Items();
-  const outbox = new Outbox(items, NO_TOPICS, { format: 'items', chunkMaxBytes: 150 });
+  const outbox = new Outbox(items, NO_TOPICS, { chunkMaxBytes: 150 });
   const reader = new Reader();
   reader.take(t, outbox.next() ?? new Uint8Array());
   items.index = 9;
@@ -173,7 +172,7 @@ test('an item that exceeds the message size is sent in its own message', (t) => 
   const items = new Items();
   items.versions.set('host/a', 1);
   items.versions.set('host/b', 1);
-  const outbox = new Outbox(items, NO_TOPICS, { format: 'items', chunkMaxBytes: 1 });
+  const outbox = new Outbox(items, NO_TOPICS, { chunkMaxBytes: 1 });
   const reader = new Reader();
   t.is(reader.take(t, outbox.next() ?? new Uint8Array()).changes.length, 1);
   t.is(reader.take(t, outbox.next() ?? new Uint8Array()).changes.length, 1);

@@ -70,7 +70,7 @@ const stepArbitrary = fc.oneof(
   fc.record({ isConstrained: fc.boolean() }),
   fc.record({ host: small, chain: small, token: small }),
   fc.record({ read: small, isPartial: fc.boolean() }),
-  fc.record({ connect: small, frames: fc.boolean() }),
+  fc.record({ connect: small }),
 );
 
 test('each proxy node converges to the current items, and other nodes have none', async (t) => {
@@ -117,7 +117,7 @@ test('each proxy node converges to the current items, and other nodes have none'
           };
           if (step.chain === 0) remove('certificate', id);
           else put('certificate', RouteCertificate.fromPartial(fields));
-        } else if ('connect' in step) agents[step.connect]?.connect(manager, step.frames);
+        } else if ('connect' in step) agents[step.connect]?.connect(manager);
         else if (step.isPartial) agents[step.read]?.read();
         else await check(agents[step.read] as Agent);
       }
