@@ -60,7 +60,7 @@ export async function freshContents(
   const contents = new Map<string, NodeContents>();
   const ask = async (nodeId: string, tasks: readonly Task[]) => {
     const node = store.get('node', nodeId);
-    // An older node has no stored report either, which the inventory explains.
+    // The inventory explains a node that has not reported its contents yet.
     if (node?.description?.contents === undefined || isDown(node)) return;
     const readyMs = new Map(
       tasks.map(({ status }) => [

@@ -167,7 +167,7 @@ export async function serverLossOf(
     );
     const doubts = [...verdict.doubts, ...ofPeers];
     const result = resultOf(facts, verdict.members, { ...verdict, doubts });
-    // Clients and agents of 0.5.0 take a result without servers to mean that the stack survives.
+    // A caller can take a result without servers to mean that the stack survives, so an unknown result needs a request.
     if (includesUnknown || result.servers.length > 0 || result.survives)
       results.push({ stack: name, ...result });
   }

@@ -32,7 +32,7 @@ type Candidate = {
   held?: NodeContents['storage'][number];
 };
 
-const UNREPORTED = 'the node has not reported its data, which needs Shoal 0.7.0';
+const UNREPORTED = 'the node has not reported its data yet';
 
 /** Returns what is lost with a node unless it moves first. `fresh` replaces the report that the node has last stored. */
 export function nodeInventory(view: ReadView, nodeId: string, fresh?: NodeContents): Inventory {

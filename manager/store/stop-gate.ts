@@ -1,5 +1,5 @@
 // Rejects a write that stops or deletes a running task without a cause. The manager that proposes the write checks it.
-// The replicas do not, because the log also contains the writes of earlier versions.
+// The replicas do not, because the log does not contain the approvals.
 import { ShoalError } from '../../shared/errors.ts';
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';

@@ -98,7 +98,7 @@ export class AuditLog {
       }
     }
     found.reverse().sort((a, b) => a.sequence - b.sequence);
-    // Older versions stored fields of any length, so truncate them when reading too.
+    // The files can hold fields of any length, so truncate them when reading too.
     return mergeLines([found.map(({ line }) => line)], limit).map(boundedLine);
   }
 

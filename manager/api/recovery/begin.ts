@@ -55,7 +55,7 @@ function withoutRunningStep(service: Service): Service {
   return withFailedStep({ ...service, preStart: progressAfter(preStart.completed) }, reason);
 }
 
-/** Returns the records of the local volumes whose node only the task history names, as in backups of earlier versions. */
+/** Returns the records of the local volumes whose node only the task history names. A backup can lack them. */
 function missingLocations(view: ReadView, services: readonly Service[]): VolumeLocation[] {
   const found = new Map<string, VolumeLocation>();
   const ids = new Set<string>();

@@ -108,8 +108,7 @@ export function countsOf(sample: RouteSample, windowMs: number): Counts | undefi
   const latency = new Float64Array(LATENCY_BOUNDS_MS.length);
   for (const [bucket, count] of latencyCounts.entries()) latency[bucket] = count * weight;
   const counts = {
-    // Proxies before 0.7.0 do not count arrivals.
-    arrived: sample.arrived ?? requests + (sample.unanswered ?? 0),
+    arrived: sample.arrived ?? 0,
     requests,
     errors,
     busyMs: concurrent * windowMs,

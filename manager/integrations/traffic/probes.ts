@@ -220,11 +220,7 @@ async function send(
       'POST',
     );
     await checkResponse(response);
-    const body = parseJson(await bodyOf(response));
-    // Nodes before version 0.6.0 return only the status.
-    return typeof body === 'number'
-      ? { ...NO_RESPONSE, status: body }
-      : probeResponseJson.decode(body, '');
+    return probeResponseJson.decode(parseJson(await bodyOf(response)), '');
   } finally {
     timer.cancel();
   }

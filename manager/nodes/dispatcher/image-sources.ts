@@ -140,7 +140,7 @@ function hadImage({ status }: Task): boolean {
   return state >= TaskState.READY && state <= TaskState.FAILED;
 }
 
-/** Returns the address of the node's image server, or undefined if the node is down or too old to serve images. */
+/** Returns the address of the node's image server, or undefined if the node is down or serves no images. */
 function addressOf(node: Node | undefined): string | undefined {
   const port = node?.description?.imagePort ?? 0;
   const host = peerAddress(node);

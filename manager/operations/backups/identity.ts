@@ -26,7 +26,7 @@ export function checkIdentity(
   if ('error' in listing) return sinceMs || undefined;
   const times = files.flatMap((file) => timeOf(file.name, id) ?? []);
   if (!sinceMs) {
-    // The target of an earlier version is adopted with its backups.
+    // A target without a recorded identity is adopted with its backups.
     if (times.length > 0) return times.reduce((a, b) => Math.min(a, b));
     if (sinceMs === 0 || name === '') return undefined;
   } else {

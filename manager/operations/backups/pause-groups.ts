@@ -29,28 +29,6 @@ export function pauseGroups(
   );
 }
 
-/** Returns the volumes that share a service with another one, on a node that is too old to copy them in one pause. */
-export function pausedSeparately(
-  volumes: readonly SelectedVolume[],
-  reports: readonly NodeReport[],
-): SelectedVolume[] {
-  const old = new Set(
-    reports.filter(({ report }) => report && !report.writtenTogether).map(({ nodeId }) => nodeId),
-  );
-  const uses = volumes
-    .filter((one) => canShare(one) && old.has(writerNodeOf(one.row)))
-    .flatMap((one) =>
-      (one.row.Users ?? []).map(({ Service }) => ({
-        one,
-        key: `${writerNodeOf(one.row)} ${Service}`,
-      })),
-    );
-  const shared = [...Map.groupBy(uses, ({ key }) => key).values()].filter(
-    ({ length }) => length > 1,
-  );
-  return [...new Set(shared.flat().map(({ one }) => one))];
-}
-
 /** A volume whose backup is certain to fail stays alone, because a failure ends the backup of its group. */
 function canShare({ row, consistency }: SelectedVolume): boolean {
   const isDamaged = row.ID === '' && row.Health !== 'healthy';

@@ -9,7 +9,7 @@ import { collectReports } from '../../../shared/volumes/node-report.ts';
 import { claimingNodes, volumeOverview } from '../../../shared/volumes/overview.ts';
 import { volumeObjects } from '../../model/volumes/volume-objects.ts';
 import type { NodeArchivesDeps } from './node-archives.ts';
-import { pausedSeparately, pauseGroups, type SelectedVolume } from './pause-groups.ts';
+import { pauseGroups, type SelectedVolume } from './pause-groups.ts';
 
 export type VolumeSurvey = Readonly<{
   /** The volumes to back up. Each group is copied in one pause. */
@@ -86,10 +86,6 @@ export async function surveyVolumes(
       ...settings.stacks
         .filter((stack) => !stacks.has(stack))
         .map((stack) => `stack ${stack} has no volumes`),
-      ...pausedSeparately(selected, reports).map(
-        ({ row }) =>
-          `${subjectOf(row)}: not copied in the same pause as the other volumes of its service: upgrade the node`,
-      ),
     ],
   };
 }

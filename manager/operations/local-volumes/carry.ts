@@ -138,7 +138,7 @@ export class CarryDriver implements StoredDriver {
     carry: DataCarry,
     signal: AbortSignal,
   ): Promise<void> {
-    // The task with an anonymous source can have changed since the plan, and a leader of 0.6.0 has not authorized the ends.
+    // The task with an anonymous source can have changed since the plan.
     const author = callerOfAuthor(this.#release.author);
     const denial = step === 'discard' ? undefined : carryDenial(this.#deps.store, author, carry);
     const problem = denial ?? (await performStep(this.#deps, step, carry, signal));

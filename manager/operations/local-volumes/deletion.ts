@@ -60,8 +60,6 @@ export async function deleteCopies(
       if (response !== undefined) {
         const { report, problem } = response;
         if (report === undefined) throw new Error(problem);
-        if (report.own.some(({ instance }) => instance === undefined))
-          throw new Error('the node runs an older version of Shoal: upgrade it');
         const copies = report.own.filter(
           (copy) =>
             dataNameOf(store, copy) === volume && isDeleted(volume, entry, copy, listedAtMs),

@@ -39,7 +39,7 @@ const ROUND_TASKS = 500;
 
 /**
  * Runs the leader loop that keeps the records in line with the tasks. It records the volumes of tasks that were assigned
- * without records, as before an upgrade, and marks a copy as used once a task has started with it. It also keeps the
+ * without records, and marks a copy as used once a task has started with it. It also keeps the
  * identity of each written volume.
  */
 export function runRecorder(deps: LeaderDeps, signal: AbortSignal): Promise<void> {

@@ -27,7 +27,7 @@ export function groupRenameRefusals(entries: readonly Entry[]): Refusal[] {
   );
 }
 
-/** Reports whether that refusal applies to a request. Older clients do not send `allowDestructive`. */
+/** Reports whether that refusal applies to a request. A request without `allowDestructive` skips the review of its changes. */
 export function protectsGroups({
   allowDestructive,
   allowDowntime,

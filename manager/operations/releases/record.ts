@@ -98,7 +98,7 @@ export class Recorder {
   idOf(service: ServiceSpec | undefined): string {
     if (service === undefined) return '';
     const stack = this.#stack;
-    // A spec that an older version has recorded gets its copies too.
+    // A spec that is already recorded can lack the copies of its networks.
     this.#copyNetworks(service);
     const known = this.#byName.get(service.name) ?? [];
     const found = known.find((record) => sameValue(record.service, service));

@@ -121,7 +121,7 @@ function storageState(
   const stateOn = (nodeId: string): StorageState | undefined => {
     const state = found.get(nodeId)?.[source];
     if (state !== 'present') return state === 'unknown' ? undefined : state;
-    // A node reports `written` only for the volume of a bind or, from 0.5.0, of an image.
+    // A node reports `written` only for the volume of a bind or of an image.
     const isUnwritten = isBindVolumeName(source) || unwrittenOn(view.get('node', nodeId), source);
     return isUnwritten || empty.get(nodeId)?.includes(source) ? 'unwritten' : 'written';
   };

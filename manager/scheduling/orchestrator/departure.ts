@@ -78,7 +78,7 @@ function movesUntilMs({ moves }: Service, { adjust }: ClusterContext): number {
   return adjustDeadline(adjust, moves.untilMs, moves.untilMs - MOVE_TIMEOUT_MS);
 }
 
-/** Returns the drain deadline. It is 0 (immediately) if there is none, as on a node drained by an older version. */
+/** Returns the drain deadline. It is 0 (immediately) if there is none. */
 function drainUntilMs({ nodeId }: Task, cluster: ClusterContext): number {
   const { spec, meta } = cluster.node(nodeId) ?? {};
   if (!spec?.drainUntilMs) return 0;

@@ -162,8 +162,8 @@ export function preference(
 }
 
 /**
- * Parses the spread descriptors, ignoring invalid ones as Swarm does. Truncates the list, because earlier versions
- * stored specs without a limit.
+ * Parses the spread descriptors, ignoring invalid ones as Swarm does. Truncates the list, because a stored spec
+ * can exceed the limit.
  */
 export function spreadSubjects(descriptors: readonly string[]): Subject[] {
   return descriptors

@@ -16,7 +16,7 @@ true satisfies Same<Complete<ParsedRoute>, Complete<HttpRoute>>;
 
 const NO_ROUTES = routesOf({});
 
-/** Returns the routes that are in effect for a service. Labels that an earlier version stored were never validated. */
+/** Returns the routes that are in effect for a service. Stored labels can be invalid, and then have no effect. */
 export function routesOfSpec(spec: ServiceSpec | undefined): HttpRoute[] {
   if (spec === undefined) return NO_ROUTES;
   const routes = routesOf(spec.labels);

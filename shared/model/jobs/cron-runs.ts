@@ -4,8 +4,8 @@ import { cronOf } from './cron-labels.ts';
 import { jobIterationOf } from './jobs.ts';
 
 /**
- * Returns the time up to which a job's schedule has been processed, and its active runs. An older manager drops this
- * field when it writes the service, in which case it is derived from the last execution.
+ * Returns the time up to which a job's schedule has been processed, and its active runs. If the service has no stored
+ * progress, it is derived from the last execution.
  */
 export function cronProgressOf(service: Service): CronProgress {
   const { cron, lastExecutionAtMs, meta } = service;

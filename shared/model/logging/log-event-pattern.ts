@@ -32,8 +32,8 @@ const TIME_CODES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Constructs of Go's regular expression syntax and their JavaScript equivalents. Older Shoal versions translated these
- * and passed the rest of a pattern to JavaScript's engine.
+ * Constructs of Go's regular expression syntax and their JavaScript equivalents. A stored pattern can mix them
+ * with JavaScript's syntax.
  */
 const FROM_GO: Readonly<Record<string, string>> = {
   '\\A': '^',

@@ -15,7 +15,7 @@ export function keyPattern(source: string): Pattern | undefined {
 
 /**
  * Throws ShoalError `invalid-argument` for a log option whose pattern is not in Go's syntax. Values that are unchanged from one
- * of the `stored` options are accepted, so that objects created by earlier versions can still be updated.
+ * of the `stored` options are accepted, so that objects with a pattern in JavaScript's syntax can still be updated.
  */
 export function checkLogPatterns(
   field: string,

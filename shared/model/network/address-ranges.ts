@@ -5,7 +5,7 @@ import { formatCidr, formatIp, parseCidr, subnetsOverlap } from './cidr.ts';
 import { destinationsOf, type HostRoutes } from './host-routes.ts';
 
 type RangeDefinition = Readonly<{
-  /** The ranges that Shoal chooses from. The first is the default, which all clusters before version 0.4.0 have. */
+  /** The ranges that Shoal chooses from. The first is the default, which a cluster has unless it stores another one. */
   candidates: readonly [string, ...string[]];
   /** The shortest and the longest valid prefix length. */
   prefixes: readonly [number, number];

@@ -1,8 +1,7 @@
 import type { Task } from '../../gen/shoal/v1/objects.ts';
 
 // A standalone container on a cluster network is stored as a task without a service. The task holds the container's
-// address and is distributed to the network's nodes like any other task. Managers that predate attachments can also
-// read it.
+// address and is distributed to the network's nodes like any other task.
 
 /** Docker's runtime name for an attachment task. Other tasks have the runtime `container`. */
 export const ATTACHMENT_RUNTIME = 'attachment';

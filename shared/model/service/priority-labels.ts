@@ -1,6 +1,5 @@
-// The labels that hold the Compose keys `cpu_shares` and `oom_score_adj: 0`. They are labels of the service, so that a file
-// with these keys replaces no task that an earlier version has deployed. They lack the prefix `shoal.`, because an earlier
-// manager lets only administrators set such a label.
+// The labels that hold the Compose keys `cpu_shares` and `oom_score_adj: 0`. They are labels of the service, and not
+// part of its task spec. Stored services have these names, although they lack the prefix `shoal.`.
 import { AUTOMATIC_OOM_SCORE_LABEL, CPU_SHARES_LABEL } from '../../labels/names.ts';
 
 type Labels = Readonly<Record<string, string>>;

@@ -4,7 +4,7 @@ import type { Task } from '../../gen/shoal/v1/objects.ts';
 /** Maximum time from the start of a task until it is ready, if it is expected to listen and respond. */
 export const MAX_STARTUP_MS = 90_000;
 
-/** Reports whether a task has listened on a TCP port. It is false for a task whose agent predates version 0.7.0. */
+/** Reports whether a task has listened on a TCP port. */
 export function hasListened({ status }: Task): boolean {
   return (status?.listeners?.ports.length ?? 0) > 0;
 }

@@ -17,15 +17,13 @@ export const COPY_LINKS = ['connected', 'connecting', 'unreachable'] as const;
 
 export type NodeLookup = (id: string) => Node | undefined;
 
-/** Returns a copy's state, or undefined if it is unknown because the node is down, is too old or has not reported yet. */
+/** Returns a copy's state, or undefined if it is unknown because the node is down or has not reported yet. */
 export function copyStateOf(
   record: Replication,
   nodeId: string,
   nodeOf: NodeLookup,
 ): ReplicationCopyState | undefined {
-  const node = nodeOf(nodeId);
-  const isLive = !isDown(node) && node?.description?.storage?.replication?.reportsCopies;
-  return isLive ? record.states[nodeId] : undefined;
+  return isDown(nodeOf(nodeId)) ? undefined : record.states[nodeId];
 }
 
 /** Reports whether both nodes are up and have attached their copies, but cannot connect to each other. */

@@ -147,7 +147,7 @@ function checkProxyPorts(view: ReadView, spec: ClusterSpec): void {
   if (view.countByKey('service', 'route', PUBLIC_ROUTE) > 0) checkUnpublished(view, ports);
 }
 
-/** Labels that an earlier version stored without validation have no effect, and are accepted while they are unchanged. */
+/** Invalid labels that are already stored have no effect, and are accepted while they are unchanged. */
 function checkRouteLabels(spec: ServiceSpec, stored: Service | undefined): void {
   const errors = routeErrors(spec.labels);
   const reason = routesOf(spec.labels).length > 0 ? unroutableReason(spec) : undefined;
@@ -259,7 +259,7 @@ function checkSecrets(view: ReadView, { name, basicAuth, certificateSecret }: Ht
   }
 }
 
-/** A cluster that exceeds the limit because of an earlier version accepts every change that does not add to the time. */
+/** A cluster that already exceeds the limit accepts every change that does not add to the time. */
 function checkUsersLoad(view: ReadView, routes: HttpRoute[], stored: Service | undefined): void {
   const own = routesOfSpec(stored?.spec);
   const known = new Set(own.map(({ basicAuth }) => basicAuth?.secret));

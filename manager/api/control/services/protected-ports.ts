@@ -54,7 +54,7 @@ function isDefaultSshPort(port: PortConfig): boolean {
   return portKey(port) === `tcp/${SSH_PORT}` && !hasHostAddress(port);
 }
 
-/** The result is false while sshd is stopped, and for a node that is too old to report its listeners. */
+/** The result is false while sshd is stopped, and for a node that has not reported its listeners. */
 function hasKnownSsh({ description }: Node): boolean {
   return description?.listeners?.sockets.some(({ role }) => role === 'ssh') ?? false;
 }

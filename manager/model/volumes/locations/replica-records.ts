@@ -153,7 +153,7 @@ export function recordReplicas(
 }
 
 /**
- * Returns the records of a service that have to change to match its tasks. Copies from before an upgrade or a scale-up get
+ * Returns the records of a service that have to change to match its tasks. Unrecorded copies, as from before a scale-up, get
  * a record where they are. The copy of the lowest slot lists the service in `services`, so that a single replica gets it.
  */
 export function reconciledCopies(view: LocationView, service: Service): VolumeLocation[] {
@@ -177,7 +177,7 @@ export function reconciledCopies(view: LocationView, service: Service): VolumeLo
     for (const nodeId of new Set(nodeIds)) {
       const node = view.get('node', nodeId);
       if (node === undefined || draft.on(volume, nodeId)?.replicaServices.includes(name)) continue;
-      // A task of an earlier version can have written to a copy that is marked as outdated.
+      // A task without a record can have written to a copy that is marked as outdated.
       const copy = draft.ensure(volume, nodeId, nodeId, CopyStart.ADOPT);
       const isIdle = users.every((task) => task.nodeId !== nodeId);
       draft.put(isDrained(node) && isIdle && !copy.move ? { ...copy, predatesDrain: true } : copy);

@@ -245,7 +245,7 @@ function unusedRecord(
   return unused.find(({ nodeId }) => nodeId === last?.nodeId) ?? unused[0];
 }
 
-/** Finds the volume of a slot that last ran before its managers kept records, or while it had more replicas. */
+/** Finds the volume of a slot that last ran without a record, for example while it had more replicas. */
 function fromHistory(
   view: LocationView,
   { service, slot, tasks }: Member,

@@ -298,7 +298,7 @@ export interface TaskSample {
   openConnections?:
     | number
     | undefined;
-  /** The memory without any page cache, as in ServiceMemory. Absent before version 0.6.0. */
+  /** The memory without any page cache, as in ServiceMemory. */
   sizeBytes?: number | undefined;
 }
 

@@ -116,7 +116,7 @@ export interface CertificateState {
   failed: boolean;
   /** When the certificate is close enough to its expiry to raise an alert. 0 if the host has no certificate. */
   alertAtMs: number;
-  /** Changes with the certificate. Absent if the host has none, and before version 0.6.0. */
+  /** Changes with the certificate. Absent if the host has none. */
   id?: string | undefined;
 }
 

@@ -289,7 +289,7 @@ export interface GetNodeLoadsRequest {
 export interface GetNodeLoadsResponse {
   /** By node id. Nodes that have not reported their usage are omitted. */
   loads: { [key: string]: NodeLoad };
-  /** By node id. Empty before version 0.6.0, and until a new leader has loaded all tasks. */
+  /** By node id. Empty until a new leader has loaded all tasks. */
   accounts: { [key: string]: NodeAccount };
 }
 
@@ -306,7 +306,7 @@ export interface GetNodeLoadsResponse_AccountsEntry {
 /** The scheduler's account of one node's memory. */
 export interface NodeAccount {
   totalBytes: number;
-  /** Absent if the node runs a version before 0.6.0. */
+  /** Absent until the node has reported its memory. */
   setAsideBytes?: number | undefined;
   reservedBytes: number;
   /** Absent if none of the node's tasks has a measured size. */
@@ -664,7 +664,7 @@ export interface AlertSinkStatus {
    * sink that has been failing for a minute.
    */
   error: string;
-  /** The least severe alerts that the sink receives. Empty for a heartbeat URL, and before version 0.4.0. */
+  /** The least severe alerts that the sink receives. Empty for a heartbeat URL. */
   minSeverity: string;
   /** Whether the sink receives the alerts of temporary stacks. */
   previews: boolean;

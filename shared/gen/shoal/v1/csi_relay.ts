@@ -10,7 +10,7 @@ export interface CsiRelayRequest {
   path: string;
   message: Buffer;
   timeoutMs: number;
-  /** Set for a call that can outlast the request. Agents before 0.3.0 ignore it, and cancel the call after `timeout_ms`. */
+  /** Set for a call that can outlast the request. */
   slow?: CsiSlowCall | undefined;
 }
 

@@ -91,7 +91,6 @@ export interface VolumeLeaseRequest {
 /** A claim that is not listed keeps its previous deadline. */
 export interface VolumeLeases {
   leases: VolumeLease[];
-  /** Managers before 0.3.0 omit this field. */
   published?: PublishedClaims | undefined;
 }
 
@@ -123,7 +122,7 @@ export interface VolumeUsersRequest {
 
 export interface VolumeUsers {
   services: string[];
-  /** True if a prune must keep the node's copy. Managers before 0.6.0 omit it. */
+  /** True if a prune must keep the node's copy. */
   isNeeded?:
     | boolean
     | undefined;
@@ -142,7 +141,7 @@ export interface InboundCheck {
 export interface InboundResult {
   /** True if the calling node itself completed a TLS handshake at that address. */
   reachable: boolean;
-  /** The UDP port to which the manager sent probes. Absent if the manager is too old to send them. */
+  /** The UDP port to which the manager sent probes. */
   probedPort?: number | undefined;
 }
 
@@ -222,7 +221,7 @@ export interface ImageSources {
   managers: string[];
   /** The node that pulls the image from the registry on behalf of the others. Empty if the calling node should pull it. */
   puller: string;
-  /** The names of the nodes that have an image that is in no registry, but are down. Managers before 0.7.0 send none. */
+  /** The names of the nodes that have an image that is in no registry, but are down. */
   downHolders: string[];
 }
 
@@ -331,7 +330,7 @@ export interface NodeLoad {
   /** Averaged over all CPUs and over a few seconds. */
   cpu: number;
   memory: number;
-  /** The share of the node's size that its containers use. Absent before version 0.7.0. */
+  /** The share of the node's size that its containers use. */
   containersCpu?: number | undefined;
 }
 
@@ -387,7 +386,7 @@ export interface SessionUpdate {
   certificateValidityMs: number;
   /** Nodes spread those renewals randomly over this period. */
   renewWithinMs: number;
-  /** Absent if the manager is too old to support image policies. The agent then keeps the last policy that it received. */
+  /** If absent, the agent keeps the last policy that it received. */
   imagePolicy?:
     | ImagePolicy
     | undefined;
@@ -395,7 +394,7 @@ export interface SessionUpdate {
   hostUsers?:
     | HostUsers
     | undefined;
-  /** Whether a cluster volume exists. Absent if the manager is too old to report that. */
+  /** Whether a cluster volume exists. */
   hasClusterVolumes?:
     | boolean
     | undefined;
@@ -607,14 +606,11 @@ export interface ServiceVip {
   http?:
     | HttpPorts
     | undefined;
-  /**
-   * Ingress ports that are published only on loopback addresses. They are not in `ports`, because an agent before 0.3.0
-   * would publish them on all addresses.
-   */
+  /** Ingress ports that are published only on loopback addresses. They are not in `ports`. */
   loopback?:
     | LoopbackPorts
     | undefined;
-  /** The service's stack. It is not set on the ingress network, nor by managers before 0.6.0. */
+  /** The service's stack. It is not set on the ingress network. */
   stack?:
     | string
     | undefined;
@@ -631,7 +627,7 @@ export interface ServiceVip {
     | undefined;
   /**
    * If true, the virtual IP leads to the starting tasks while no task is ready, as the name of a Compose service does.
-   * It is not set on the ingress network, nor by managers before 0.7.0.
+   * It is not set on the ingress network.
    */
   reachesStarting?: boolean | undefined;
 }
@@ -681,7 +677,7 @@ export interface Endpoint {
   address6?:
     | string
     | undefined;
-  /** True if the task's node is down and the leader no longer wants the task. It can still be running. Absent before version 0.7.0. */
+  /** True if the task's node is down and the leader no longer wants the task. It can still be running. */
   isGivenUp?: boolean | undefined;
 }
 
@@ -702,14 +698,11 @@ export interface Host {
   overlayMtu: number;
   /** WireGuard public key. If absent, the node cannot join encrypted networks. */
   wireguardKey?: string | undefined;
-  mesh?:
-    | MeshHost
-    | undefined;
-  /** Absent before version 0.7.0. */
+  mesh?: MeshHost | undefined;
   isDown?:
     | boolean
     | undefined;
-  /** True if the node is down, and the leader wants none of its tasks any more. Absent before version 0.7.0. */
+  /** True if the node is down, and the leader wants none of its tasks any more. */
   isGivenUp?: boolean | undefined;
 }
 

@@ -48,7 +48,7 @@ export interface DnsName {
   isAlias: boolean;
   /**
    * Whether the zone's DNS servers return the provider's records: `waiting`, `verified`, `proxied`, `unverified` or `wrong`.
-   * Absent until the records have been read, for an alias, and before version 0.6.0.
+   * Absent until the records have been read, and for an alias.
    */
   verification?:
     | string

@@ -48,11 +48,11 @@ export interface ServiceRoutes {
   notListening?:
     | TaskIds
     | undefined;
-  /** If true, the routes without the option `queue` have a queue with a learned limit. Absent before 0.7.0. */
+  /** If true, the routes without the option `queue` have a queue with a learned limit. */
   queuesByDefault?:
     | boolean
     | undefined;
-  /** Set while the calls to the service's internal routes pass through the proxies. Absent before 0.7.0. */
+  /** Set while the calls to the service's internal routes pass through the proxies. */
   internal?: InternalAddresses | undefined;
 }
 
@@ -212,7 +212,7 @@ export interface ProxySample {
   windowMs: number;
   /** Routes without traffic are omitted. */
   routes: RouteSample[];
-  /** The tasks that this proxy has avoided for a while, because they do not respond. Absent before 0.7.0. */
+  /** The tasks that this proxy has avoided for a while, because they do not respond. */
   unresponsive?: TaskIds | undefined;
 }
 
@@ -245,11 +245,11 @@ export interface RouteSample {
   abandoned?:
     | AbandonedRequests
     | undefined;
-  /** The responses among `requests` with a 3xx or 4xx status, which do not show that a site works. Absent before 0.6.0. */
+  /** The responses among `requests` with a 3xx or 4xx status, which do not show that a site works. */
   inconclusive?:
     | number
     | undefined;
-  /** The requests that began in the window, including held ones and those that the queue rejected. Absent before 0.7.0. */
+  /** The requests that began in the window, including held ones and those that the queue rejected. */
   arrived?:
     | number
     | undefined;
@@ -257,7 +257,7 @@ export interface RouteSample {
   queue?:
     | QueueSample
     | undefined;
-  /** The responses among `latency_counts` that are static files, such as images and scripts. Absent before 0.7.0. */
+  /** The responses among `latency_counts` that are static files, such as images and scripts. */
   staticFiles?: number | undefined;
 }
 

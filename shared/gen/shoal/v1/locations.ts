@@ -95,7 +95,7 @@ export interface VolumeContent_LabelsEntry {
 export interface ListBackupsRequest {
   /** If not empty, only the backups of this volume are listed. */
   volume: string;
-  /** If not empty, only this backup of a volume is listed, with `copied_at_ms`. Managers before 0.6.0 ignore the field. */
+  /** If not empty, only this backup of a volume is listed, with `copied_at_ms`. */
   backup: string;
 }
 

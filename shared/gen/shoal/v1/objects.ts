@@ -271,7 +271,7 @@ export interface TaskStatus {
   reason?:
     | StoredReason
     | undefined;
-  /** The `at_ms` of the first status in which a RUNNING task was `healthy`. The leader sets it, and an older one drops it. */
+  /** The `at_ms` of the first status in which a RUNNING task was `healthy`. The leader sets it. */
   readyAtMs?:
     | number
     | undefined;
@@ -352,8 +352,8 @@ export interface Task {
     | string
     | undefined;
   /**
-   * Orders the tasks of a slot, from 1, because creation times do not after a step of the clock. Unset in tasks that
-   * an older manager has written.
+   * Orders the tasks of a slot, from 1, because creation times do not after a step of the clock. Creation times
+   * order the tasks with the same number, and an absent number counts as 0.
    */
   sequence?:
     | number
@@ -869,15 +869,12 @@ export interface Service {
   rebalanced: RebalancedTasks[];
   /**
    * True if an empty update order can mean start-first (shared/model/http/update-order.ts). It is set when the
-   * service gets its first HTTP route. Services that already had a route in an earlier version lack it.
+   * service gets its first HTTP route. A service can have routes without it.
    */
   automaticOrder?:
     | boolean
     | undefined;
-  /**
-   * True if tasks can be rebalanced without a label. It is set when a deployment creates or replaces the tasks, so that
-   * an upgrade moves none.
-   */
+  /** True if tasks can be rebalanced without a label. It is set when a deployment creates or replaces the tasks. */
   automaticRebalancing?:
     | boolean
     | undefined;
@@ -1050,17 +1047,11 @@ export interface NodeDescription {
     | string
     | undefined;
   /** Port on which the node serves images to other nodes. Absent if it does not serve images. */
-  imagePort?:
-    | number
-    | undefined;
-  /**
-   * Absent if the node is too old to keep the images of services. The node reports the value in every session, so a
-   * leader of an earlier version can drop it.
-   */
+  imagePort?: number | undefined;
   images?:
     | NodeImages
     | undefined;
-  /** Absent if the node has no such volume, has not checked yet, or runs a version before 0.4.0. */
+  /** Absent if the node has no such volume, or has not checked yet. */
   unwritten?:
     | UnwrittenVolumes
     | undefined;
@@ -1091,25 +1082,18 @@ export interface NodeDescription {
   diskPressure?:
     | string
     | undefined;
-  /** Set while a state disk approaches disk pressure. Absent before version 0.4.0. */
+  /** Set while a state disk approaches disk pressure. */
   diskWarning?:
     | string
     | undefined;
   /** Ports on which processes of the host listen, as `tcp/22`. Reported only while the cluster has users. */
   listeningPorts: string[];
-  /** Absent before version 0.4.0. */
-  listeners?:
-    | HostListeners
-    | undefined;
-  /** Absent if the node has no CSI driver and is too old for replicated volumes. */
-  storage?:
-    | NodeStorage
-    | undefined;
-  /** Absent before version 0.3.0. */
+  listeners?: HostListeners | undefined;
+  storage?: NodeStorage | undefined;
   inventory?:
     | HostInventory
     | undefined;
-  /** Set while the managers' probes do not arrive at the node's data path port. Absent before version 0.3.0. */
+  /** Set while the managers' probes do not arrive at the node's data path port. */
   overlayReach?:
     | OverlayReach
     | undefined;
@@ -1118,51 +1102,41 @@ export interface NodeDescription {
     | MeshReport
     | undefined;
   /** Set while addresses that Shoal uses overlap the host's routes or DNS servers. The value is a message for the administrator. */
-  addressCollision?:
-    | string
-    | undefined;
-  /** Absent before version 0.3.0. */
+  addressCollision?: string | undefined;
   maintenance?:
     | MaintenanceReport
     | undefined;
-  /** Why a new node is not admitted yet. While it is set, the node receives no tasks. Absent before version 0.4.0. */
+  /** Why a new node is not admitted yet. While it is set, the node receives no tasks. */
   joinProblem?:
     | string
     | undefined;
-  /** Absent before version 0.5.0, and if the node cannot write to its disk. */
-  incarnation?:
-    | Incarnation
-    | undefined;
-  /** Absent before version 0.6.0. */
+  /** Absent if the node cannot write to its disk. */
+  incarnation?: Incarnation | undefined;
   memory?:
     | NodeMemory
     | undefined;
   /**
    * Set if a cgroup limits the node's containers to less than `resources`. That field keeps the size of the host, because
-   * a leader stops tasks when it falls below their reservations. Absent before version 0.6.0.
+   * a leader stops tasks when it falls below their reservations.
    */
-  limits?:
-    | NodeLimits
-    | undefined;
-  /** Absent before version 0.6.0. */
+  limits?: NodeLimits | undefined;
   failedLookups: FailedLookup[];
-  /** Absent before version 0.7.0. */
   peers?:
     | PeerReport
     | undefined;
-  /** Absent if all probed paths work, and before version 0.7.0. */
+  /** Absent if all probed paths work. */
   brokenPaths?:
     | BrokenPaths
     | undefined;
-  /** Only a manager reports them. Absent if there is none, and before version 0.7.0. */
+  /** Only a manager reports them. Absent if there is none. */
   frozenNodes?:
     | FrozenNodes
     | undefined;
-  /** True while the node's CPUs are fully used, mostly by containers. Absent otherwise, and before version 0.7.0. */
+  /** True while the node's CPUs are fully used, mostly by containers. */
   isCpuSaturated?:
     | boolean
     | undefined;
-  /** Absent until the node has checked its storage, and before version 0.7.0. */
+  /** Absent until the node has checked its storage. */
   contents?: NodeContents | undefined;
 }
 
@@ -1384,10 +1358,7 @@ export interface NodeStorage {
 export interface NodeImages {
   /** The digests of the node's images that a service names and that are in no registry. */
   unpublished: string[];
-  /**
-   * The digests in `unpublished` that were built or uploaded for a deployment. An older manager drops this field, and the
-   * other nodes then keep their copies.
-   */
+  /** The digests in `unpublished` that were built or uploaded for a deployment. */
   disposable: string[];
 }
 
@@ -1405,7 +1376,7 @@ export interface NodeStatus {
   state: NodeState;
   message: string;
   address: string;
-  /** The rule that set the deadline of a node that is down, or `left`, or `too-old`. Absent before version 0.3.0. */
+  /** The rule that set the deadline of a node that is down, or `left`, or `too-old`, if it is known. */
   downRule?: string | undefined;
 }
 
@@ -1490,7 +1461,7 @@ export interface Network {
   vni: number;
   ipam: IpamConfig[];
   allocationError: string;
-  /** Only the allocator uses this field, and only as a preference, so an older manager can drop it. */
+  /** Only the allocator uses this field, and only as a preference. */
   formerVips?: FormerVipList | undefined;
 }
 
@@ -1616,7 +1587,7 @@ export interface VolumeLocation {
   replicaServices: string[];
   /** The replicas that an operator has told to return to this copy. Their tasks on other nodes stop. */
   recalled: RecalledSlot[];
-  /** True if the node was already drained when the copy got its record, as during an upgrade. That drain does not move it. */
+  /** True if the node was already drained when the copy got its record. That drain does not move it. */
   predatesDrain?:
     | boolean
     | undefined;
@@ -1712,7 +1683,7 @@ export interface ReplacedVolume {
   isConversion: boolean;
   /**
    * True if no service used the volume, so that a prune keeps its previous content without one. Absent if the volume has a
-   * record, and before version 0.7.0.
+   * record.
    */
   isStandalone?: boolean | undefined;
 }
@@ -1996,7 +1967,7 @@ export interface VolumeBackupStatus {
   failed: number;
   /** The first failures, each of which names its volume or node. */
   errors: string[];
-  /** The first warnings about stored backups, such as files that changed while they were read. Empty until all managers support it. */
+  /** The first warnings about stored backups, such as files that changed while they were read. */
   warnings: string[];
 }
 
@@ -2023,7 +1994,7 @@ export interface BackupStatus {
   volumes?:
     | VolumeBackupStatus
     | undefined;
-  /** The last attempt that a leader has started. Absent until all managers support it. */
+  /** The last attempt that a leader has started. */
   attempt?:
     | BackupAttempt
     | undefined;
@@ -2033,7 +2004,7 @@ export interface BackupStatus {
   verification?:
     | BackupVerification
     | undefined;
-  /** Absent if the services need no image that is in no registry, and until all managers support it. */
+  /** Absent if the services need no image that is in no registry. */
   images?:
     | ImageBackupStatus
     | undefined;
@@ -2041,11 +2012,11 @@ export interface BackupStatus {
   run?:
     | BackupRun
     | undefined;
-  /** The name of each volume's last backup in the current target. Empty until all managers support it. */
+  /** The name of each volume's last backup in the current target. */
   lastOfVolumes: string[];
   /**
    * The time of the first backup in the current target, which identifies the target. It is 0 until a new target has a backup,
-   * and absent if an earlier version has written the last backup.
+   * and absent if it is unknown.
    */
   targetSinceMs?:
     | number
@@ -2055,10 +2026,7 @@ export interface BackupStatus {
   prune?:
     | BackupPrune
     | undefined;
-  /**
-   * The node whose loss would also lose the backups. Empty if there is none, and absent if an earlier version has written
-   * the last backup.
-   */
+  /** The node whose loss would also lose the backups. Empty if there is none, and absent if that is unknown. */
   holderNodeId?: string | undefined;
 }
 
@@ -2073,10 +2041,7 @@ export interface BackupPrune {
 export interface BackupRun {
   /** The name of the node whose reboot or upgrade delays the backup. Empty once the backup has started. */
   awaitedNode: string;
-  /**
-   * The tasks that the backup can pause now. They do not count as ready. An older manager can drop this field and the next
-   * one, because a backup does not outlast its leader.
-   */
+  /** The tasks that the backup can pause now. They do not count as ready. */
   pausedTaskIds: string[];
   /** Why the availability rule delays the next pause. It is only displayed. */
   obstacle?: string | undefined;
@@ -2259,7 +2224,6 @@ export interface Alert {
   subjectName: string;
   /** The cause. */
   message: string;
-  /** Absent if a version before 0.4.0 has written the record. */
   details?: ProblemDetails | undefined;
 }
 
@@ -2342,7 +2306,7 @@ export interface Release {
   expiresVolumes?:
     | boolean
     | undefined;
-  /** Until the release has ended, it has only the inputs that the client has skipped. Absent before 0.7.0. */
+  /** Until the release has ended, it has only the inputs that the client has skipped. Absent if no verdict was recorded. */
   verdict?:
     | ReleaseVerdict
     | undefined;

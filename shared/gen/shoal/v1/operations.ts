@@ -61,11 +61,11 @@ export interface StackServerLoss {
   advice: string;
   /** What is not known to be safe. */
   doubts: string[];
-  /** The worst result of any loss: `fits`, `may-not-fit`, `does-not-fit` or `unknown`. A manager of 0.5.0 leaves it empty. */
+  /** The worst result of any loss: `fits`, `may-not-fit`, `does-not-fit` or `unknown`. */
   memory: string;
   /** The loss and the node that cause a result other than `fits`. */
   memoryDetail: string;
-  /** Whether the stack is known to survive the loss of any one server. Absent before version 0.7.0. */
+  /** Whether the stack is known to survive the loss of any one server. */
   survives?:
     | boolean
     | undefined;

@@ -74,7 +74,7 @@ export interface RouteTraffic {
   p99Ms?:
     | number
     | undefined;
-  /** Requests whose client left before the response began. They are not among the requests. Absent before 0.6.0. */
+  /** Requests whose client left before the response began. They are not among the requests. */
   abandonedPerSecond?:
     | number
     | undefined;
@@ -82,7 +82,7 @@ export interface RouteTraffic {
   waiting?:
     | number
     | undefined;
-  /** Requests that a queue has rejected. They are among the requests and the errors. Absent before 0.7.0. */
+  /** Requests that a queue has rejected. They are among the requests and the errors. */
   rejectedPerSecond?: number | undefined;
 }
 

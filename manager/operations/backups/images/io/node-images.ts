@@ -27,7 +27,7 @@ const MAX_RESPONSE_BYTES = 2 << 20;
 
 const areSignatures = arrayOf(objectWith({ payload: isString, signature: isString }));
 
-/** Returns a client for the protocol with which nodes share images. Nodes of earlier versions serve it too. */
+/** Returns a client for the protocol with which nodes share images. */
 export function nodeImages(identity: IdentitySource, clock: Clock): NodeImages {
   const get = async (node: Node, path: string, signal: AbortSignal, more = {}) => {
     signal.throwIfAborted();
@@ -59,7 +59,7 @@ export function nodeImages(identity: IdentitySource, clock: Clock): NodeImages {
   return {
     async find(node, name, signal) {
       const named = (one: string) => getJson(node, NAMES + encodeURIComponent(one), signal);
-      // The hold outlasts the tag, and also exists for an id. Earlier versions resolve only the plain name.
+      // The hold outlasts the tag, and also exists for an id. An image without a hold has only its plain name.
       const { digest, isPulled } = (await named(HOLD + name)) ?? (await named(name)) ?? {};
       return isDigest(digest)
         ? { digest: asString(digest), isPulled: isPulled === true }
