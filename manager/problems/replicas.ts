@@ -1,6 +1,6 @@
 // The rules about tasks that do not run. Each missing replica is reported by the most specific rule.
 
-import { MovePhase, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isPresent, isUnhealthy } from '../../shared/model/replica/replica.ts';
 import { isFailure } from '../../shared/model/replica/task.ts';
@@ -9,6 +9,7 @@ import { displayName } from '../model/find.ts';
 import { isDrained, meets } from '../model/nodes/node-state.ts';
 import { type StoredReplica, StoredTask, storedReplicas } from '../model/services/replicas.ts';
 import { nameOf } from '../model/volumes/locations/volume-set.ts';
+import { holdingTransfers } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
 import { crashLoop, jobFailed } from './failures.ts';
 import {
@@ -117,15 +118,10 @@ function isWaiting(task: StoredTask): boolean {
 /** Returns a test for the tasks that wait for a planned restart of their node, or for the move of their data. */
 function plannedAbsence(view: ReadView, service: Service): (task: Task) => boolean {
   const isRestarting = (nodeId: string) => isRestartingAsPlanned(view.get('node', nodeId));
-  const awaitsData =
-    service.volumeMove !== undefined ||
-    view
-      .byKey('location', 'service', nameOf(service))
-      .some(
-        ({ nodeId, move }) =>
-          (move?.phase === MovePhase.STOPPING && move.problem === '') || isRestarting(nodeId),
-      );
-  return ({ nodeId }) => (nodeId === '' ? awaitsData : isRestarting(nodeId));
+  const awaitsData = (task: Task) =>
+    view.byKey('location', 'service', nameOf(service)).some(({ nodeId }) => isRestarting(nodeId)) ||
+    holdingTransfers(view, service).some(({ kind, problem, covers }) => kind === 'move' && problem === '' && covers(task));
+  return (task) => (task.nodeId === '' ? awaitsData(task) : isRestarting(task.nodeId));
 }
 
 /** A global service keeps the history of the nodes that no longer qualify for it. */

@@ -2,12 +2,10 @@
 // from it.
 
 import {
-  MovePhase,
   type Node,
   NodeState,
   type Service,
   type Task,
-  type VolumeLocation,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
@@ -18,9 +16,9 @@ import { dnsWait } from '../model/routes/dns.ts';
 import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
 import { leavesForReboot } from '../model/volumes/locations/placed.ts';
 import { isActive, nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
-import { openReplacements } from '../model/volumes/replacements.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
+import { openTransfers, type Transfer } from './transfers.ts';
 import { isReady } from './availability.ts';
 import { quorumHazard, volumeHazard } from './redundancy.ts';
 import { mayUse, outstandingSteps, type Step, stepReason } from './steps.ts';
@@ -159,14 +157,7 @@ export const BLOCKERS: readonly Blocker[] = [
     isTemporary: true,
     until: 'stop-tasks',
     reason: ({ view, node }) => {
-      const { id } = node;
-      const byLeader = view
-        .byKey('location', 'node', id)
-        .find((one) => isCopied(one, id) && !emptiesNode(view, one, node));
-      const byClient = [...view.all('service')].find(
-        ({ volumeMove: move }) => move?.fromNodeId === id || move?.toNodeId === id,
-      );
-      const volume = byLeader?.volume ?? byClient?.volumeMove?.volume;
+      const volume = transferredOn(view, node, (one) => isCopying(one) && !emptiesNode(view, one, node));
       return (
         volume && `volume ${volume} is being moved (to override, cancel the move or the drain)`
       );
@@ -181,10 +172,7 @@ export const BLOCKERS: readonly Blocker[] = [
     isTemporary: true,
     until: 'begin',
     reason: ({ view, node }) => {
-      const { volume } =
-        openReplacements(view)
-          .flatMap(({ volumes }) => volumes)
-          .find(({ nodeId }) => nodeId === node.id) ?? {};
+      const volume = transferredOn(view, node, ({ kind }) => kind === 'replacement');
       return (
         volume &&
         `the content of volume ${volume} is being replaced (to override, run "shoal volume revert ${volume}")`
@@ -200,10 +188,8 @@ export const BLOCKERS: readonly Blocker[] = [
     isTemporary: false,
     until: 'stop-tasks',
     reason: ({ view, node }) => {
-      const moving = view
-        .byKey('location', 'node', node.id)
-        .find((one) => isCopied(one, node.id) && emptiesNode(view, one, node));
-      return moving && `volume ${moving.volume} is moving to another node`;
+      const volume = transferredOn(view, node, (one) => isCopying(one) && emptiesNode(view, one, node));
+      return volume && `volume ${volume} is moving to another node`;
     },
   },
   {
@@ -302,14 +288,22 @@ export const BLOCKERS: readonly Blocker[] = [
   },
 ];
 
-function isCopied({ nodeId, move }: VolumeLocation, id: string): boolean {
-  if (move === undefined || move.phase === MovePhase.WAITING || move.problem !== '') return false;
-  return nodeId === id || move.toNodeId === id;
+/** Returns a volume on which a matching transfer works on the node. */
+function transferredOn(view: ReadView, node: Node, matches: (transfer: Transfer) => boolean): string | undefined {
+  for (const transfer of openTransfers(view)) {
+    const site = transfer.sites.find(({ nodeId }) => nodeId === node.id);
+    if (site !== undefined && matches(transfer)) return site.volume;
+  }
+  return undefined;
 }
 
-/** Reports whether a record's move is part of the node's reboot, which must then wait for the move and not yield to it. */
-function emptiesNode(view: ReadView, location: VolumeLocation, node: Node): boolean {
-  if (location.nodeId !== node.id || location.move?.isRequested) return false;
+function isCopying({ kind, problem }: Transfer): boolean {
+  return kind === 'move' && problem === '';
+}
+
+/** Reports whether a move is part of the node's reboot, which must then wait for the move and not yield to it. */
+function emptiesNode(view: ReadView, { location }: Transfer, node: Node): boolean {
+  if (location?.nodeId !== node.id || location.move?.isRequested) return false;
   return leavesForReboot(setOfLocation(view, location), node);
 }
 

@@ -189,7 +189,7 @@ export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
   'reboot-granted': {
     applies: ({ view }, { nodeId }) => stopsAllTasks(view.get('node', nodeId)),
   },
-  /** The task uses the data of a transfer that switches. The operator has asked for that stop, or an earlier leader has permitted it. */
+  /** The task uses the data of a transfer that switches. The operator has asked for that stop, or the switch was already permitted. */
   transfer: {
     applies: ({ transfer }, task) =>
       transfer?.phase === 'switching' && !transfer.awaits(task) && transfer.users().includes(task),

@@ -41,7 +41,7 @@ export function grantTransfer(
   return { actions };
 }
 
-/** Returns the stops that are missing from a switch, because a leader of an earlier version has begun it. */
+/** Returns the stops of the users that are still wanted although the switch has begun. */
 export function remainingStops(view: ReadView, transfer: Transfer): StoreAction[] {
   return exemptStops(
     view,

@@ -1,5 +1,5 @@
-// A transfer gives data another place or other content, and no task may use the data while it switches. The store keeps
-// each kind in the field that version 0.5.0 uses, so that the leaders of a mixed cluster continue each other's transfers.
+// A transfer gives data another place or other content, and no task may use the data while it switches. Each kind is
+// stored in the object that owns it. This file reads all kinds as a `Transfer`, so that a rule for transfers exists once.
 import {
   CarryPhase,
   type DataCarry,
@@ -8,9 +8,11 @@ import {
   type Release,
   type Service,
   type Task,
+  type VolumeLocation,
   type VolumeMove,
   type VolumeReplacement,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isOnNode } from '../../shared/model/service/task-state.ts';
@@ -30,15 +32,22 @@ import {
 } from '../model/volumes/locations/volume-set.ts';
 import { openReplacements } from '../model/volumes/replacements.ts';
 import { volumesOfSource } from '../model/volumes/volumes.ts';
-import type { ReadView } from '../store/types.ts';
+import type { Change, ReadView } from '../store/types.ts';
 import { permissionFor } from './write-gate.ts';
 import { volumesOfTask } from './written-data.ts';
 
 export type Transfer = Readonly<{
+  kind: 'move' | 'carry' | 'replacement';
   /** Changes if the transfer has to begin again. */
   id: string;
   /** The tasks run while it is `preparing`. From `switching`, they stop and none starts on the present data. */
   phase: 'preparing' | 'switching' | 'done';
+  /** Each volume with a node on which the transfer works. A move has none until its destination is chosen. */
+  sites: readonly Readonly<{ volume: string; nodeId: string }>[];
+  /** Why the transfer does not advance. Empty if there is no problem. */
+  problem: string;
+  /** The record of the volume, for a move that the leader copies. */
+  location?: VolumeLocation;
   /** Why the tasks stop, and why their replacements wait. */
   stopReason: Reason;
   holdReason: Reason;
@@ -50,17 +59,69 @@ export type Transfer = Readonly<{
   awaits(task: Task): boolean;
 }>;
 
-/** The leader copies the volumes of a set to another node. */
-export function moveTransfer(view: ReadView, set: VolumeSet, move: LocationMove): Transfer {
-  const { id, phase, toNodeId } = move;
-  const { volume = '' } = set.locations.find((one) => one.move) ?? {};
+/**
+ * Returns the transfers in progress. A move is listed once for each of its volumes. Only `services` are searched for the
+ * moves that clients copy.
+ */
+export function openTransfers(
+  view: ReadView,
+  services: Iterable<Service> = view.all('service'),
+): Transfer[] {
+  const moves = view
+    .byKey('location', 'state', 'moving')
+    .toSorted((a, b) => (a.id < b.id ? -1 : 1))
+    .flatMap((one) => (one.move ? moveTransfer(view, one, one.move) : []));
+  const clientMoves = [...services].flatMap((one) =>
+    one.volumeMove ? clientTransfer(view, one, one.volumeMove) : [],
+  );
+  const carries = runningReleases(view).flatMap((release) =>
+    [...Map.groupBy(release.carries, ({ phase }) => phase).values()].map((same) =>
+      carryTransfer(view, release, same),
+    ),
+  );
+  const replacements = openReplacements(view).map((one) => replacementTransfer(view, one));
+  return [
+    ...moves,
+    ...clientMoves,
+    ...carries,
+    ...replacements,
+  ];
+}
+
+/** Reports whether a change can have ended the hold of a transfer. */
+export function canReleaseTasks({ table, object, previous }: Change): boolean {
+  switch (table) {
+    case 'location':
+      return previous?.move !== undefined;
+    case 'service':
+      return previous?.volumeMove !== undefined && object.volumeMove === undefined;
+    case 'release':
+      return object.carries.length > 0;
+    case 'cluster':
+      return !sameValue(previous?.volumeReplacements, object.volumeReplacements);
+    default:
+      return false;
+  }
+}
+
+/** The leader copies the volumes of a record's set to another node. The set is computed on demand, unless it is given. */
+export function moveTransfer(
+  view: ReadView,
+  location: VolumeLocation,
+  { id, phase, toNodeId, problem }: LocationMove,
+  set?: VolumeSet,
+): Transfer {
+  const { volume, nodeId } = location;
   return {
-    ...moveReasons(view, volume, toNodeId),
+    ...moveFields(view, volume, nodeId, toNodeId),
+    ...(phase === MovePhase.WAITING && { sites: [] }),
     id,
+    problem,
+    location,
     phase: phase === MovePhase.STOPPING ? 'switching' : 'preparing',
     covers: (task) => setOf(view, task)?.locations.some((one) => one.move?.id === id) === true,
     users: () =>
-      set.members
+      (set ?? setOfLocation(view, location)).members
         .flatMap(({ tasks }) => tasks)
         .filter((task) => isOnNode(task) && task.nodeId !== toNodeId),
     awaits: () => false,
@@ -71,8 +132,9 @@ export function moveTransfer(view: ReadView, set: VolumeSet, move: LocationMove)
 export function clientTransfer(view: ReadView, { id }: Service, move: VolumeMove): Transfer {
   const { volume, fromNodeId, toNodeId } = move;
   return {
-    ...moveReasons(view, volume, toNodeId),
+    ...moveFields(view, volume, fromNodeId, toNodeId),
     id,
+    problem: '',
     phase: 'switching',
     covers: (task) =>
       setOf(view, task)?.members.some(
@@ -106,7 +168,10 @@ export function carryTransfer(
     )
     .map(({ serviceId }) => serviceId);
   return {
+    kind: 'carry',
     id: carries.map(({ id }) => id).join(),
+    sites: carries.map(({ to, nodeId }) => ({ volume: to?.source ?? '', nodeId })),
+    problem: carries[0]?.obstacle ?? '',
     phase:
       phase === CarryPhase.DONE
         ? 'done'
@@ -141,7 +206,10 @@ export function replacementTransfer(
     });
   const volume = volumes.map((one) => one.volume).join(', ');
   return {
+    kind: 'replacement',
     id,
+    sites: volumes,
+    problem,
     phase: phase === 'filling' ? 'preparing' : 'switching',
     stopReason: { code: 'content-replaced' },
     holdReason: { code: 'held-for-replacement', volume, ...(problem && { problem }) },
@@ -153,26 +221,9 @@ export function replacementTransfer(
 
 /** Returns the transfers that can keep a task of a service from starting. */
 export function holdingTransfers(view: ReadView, service: Service): Transfer[] {
-  const moves = view
-    .byKey('location', 'state', 'moving')
-    .flatMap((one) =>
-      one.move?.phase === MovePhase.STOPPING
-        ? moveTransfer(view, setOfLocation(view, one), one.move)
-        : [],
-    );
-  const carries = runningReleases(view).flatMap((release) =>
-    [...Map.groupBy(release.carries, ({ phase }) => phase).values()].map((same) =>
-      carryTransfer(view, release, same),
-    ),
+  return openTransfers(view, peersOf(view, service)).filter(
+    ({ phase }) => !permissionFor('transfer', { phase, mountsNewContent: false }),
   );
-  return [
-    ...moves,
-    ...peersOf(view, service).flatMap((one) =>
-      one.volumeMove ? clientTransfer(view, one, one.volumeMove) : [],
-    ),
-    ...carries,
-    ...openReplacements(view).map((one) => replacementTransfer(view, one)),
-  ].filter(({ phase }) => !permissionFor('transfer', { phase, mountsNewContent: false }));
 }
 
 /** Returns the transfer that keeps a task of a service stopped, if there is one. */
@@ -199,12 +250,15 @@ export function outdatedHoldOf(view: ReadView, service: Service, task: Task): Re
     : other(`volume ${converted} has become replicated since this task was created`);
 }
 
-function moveReasons(
+function moveFields(
   view: ReadView,
   volume: string,
+  fromNodeId: string,
   toNodeId: string,
-): Pick<Transfer, 'stopReason' | 'holdReason'> {
+): Pick<Transfer, 'kind' | 'sites' | 'stopReason' | 'holdReason'> {
   return {
+    kind: 'move',
+    sites: [fromNodeId, toNodeId].map((nodeId) => ({ volume, nodeId })),
     stopReason: { code: 'volume-moving', volume },
     holdReason: { code: 'move-running', volume, to: hostnameOf(view, toNodeId) },
   };

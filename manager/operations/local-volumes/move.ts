@@ -66,7 +66,8 @@ export class MoveDriver implements Driver {
 
   read(): Transfer | undefined {
     const current = this.#find();
-    return current && moveTransfer(this.#deps.store, current.set, current.move);
+    const location = current?.set.locations.find((one) => one.move);
+    return current && location && moveTransfer(this.#deps.store, location, current.move, current.set);
   }
 
   async prepare(attempt: Attempt): Promise<boolean> {

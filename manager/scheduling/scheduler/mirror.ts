@@ -8,6 +8,7 @@ import {
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { type PlacementRules, placementOf } from '../../model/services/placement-labels.ts';
+import { canReleaseTasks } from '../../safety/transfers.ts';
 import type { Change, ReadView } from '../../store/types.ts';
 import type { ClusterView } from './cluster-view.ts';
 import { FailureHistory } from './failures.ts';
@@ -90,7 +91,7 @@ export class Mirror implements ClusterView {
           isUp: isServing(change.object) && !isServing(change.previous),
         };
       case 'service':
-        return { roomMayHaveGrown: this.#applyService(change) };
+        return { roomMayHaveGrown: this.#applyService(change) || canReleaseTasks(change) };
       case 'autoscaling': {
         const size = change.action === 'remove' ? undefined : change.object.size;
         this.#resize(change.object.id, size);
@@ -100,17 +101,8 @@ export class Mirror implements ClusterView {
       case 'claim':
       case 'location':
         return { roomMayHaveGrown: true };
-      case 'release':
-        return { roomMayHaveGrown: change.object.carries.length > 0 };
-      case 'cluster':
-        return {
-          roomMayHaveGrown: !sameValue(
-            change.previous?.volumeReplacements,
-            change.object.volumeReplacements,
-          ),
-        };
       default:
-        return { roomMayHaveGrown: false };
+        return { roomMayHaveGrown: canReleaseTasks(change) };
     }
   }
 
@@ -183,9 +175,8 @@ export class Mirror implements ClusterView {
       this.#prioritized.delete(object.id);
       return this.#rules.delete(object.id);
     }
-    // The service's tasks may have been waiting for a volume move or a recovery.
+    // The service's tasks may have been waiting for a recovery.
     const hasVolumeArrived =
-      (previous?.volumeMove !== undefined && object.volumeMove === undefined) ||
       previous?.hold?.reason !== object.hold?.reason;
     if (previous?.spec === object.spec) return hasVolumeArrived;
     const hadRules = this.#rules.has(object.id);

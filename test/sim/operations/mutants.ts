@@ -228,7 +228,7 @@ const ROWS: readonly Row[] = [
   ['failed releases displace successful ones', `${RELEASE}/retention.ts`, ' ...targets,', '', /out of the history/, story('many releases fail in a row')],
   // The steps of a move
   ['the final pass is skipped', MOVE, 'isDone = await isInPlace()', 'isDone = true', LOST, KILLS],
-  ['a task starts during the final pass', 'manager/safety/transfers.ts', '    ...moves,', '', /to settle/, KILLS],
+  ['a task starts during the final pass', 'manager/safety/transfers.ts', '({ phase }) => !permissionFor(', '({ phase, location }) => !location && !permissionFor(', /to settle/, KILLS],
   ['the deadline of a drain stops a task with a volume', `${ORCHESTRATOR}/departure.ts`, '|| localTie(cluster, service, task) !== undefined', '', /stopped before/, KILLS],
   ['prefer gives up on a move', HOME, EXPECTED, 'isArriving ||', LOST, KILLS, 4],
   ['prefer gives up on an arrival', HOME, EXPECTED, 'move !== undefined ||', LOST, KILLS, 155],

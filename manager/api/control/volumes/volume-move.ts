@@ -34,8 +34,7 @@ export function isVolumeStep(value: string): value is Step {
 }
 
 /**
- * Performs one step of a move in which the client copies the volume. That applies to volumes without a record, and to
- * the clients of earlier releases.
+ * Performs one step of a move in which the client copies the volume. That applies to volumes without a record.
  * - `hold` stops the tasks that use the volume and keeps their replacements pending.
  * - `renew` extends the hold while the copy is in progress.
  * - `place` schedules the replacements on the new node.

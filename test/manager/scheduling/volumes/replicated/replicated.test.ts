@@ -375,13 +375,12 @@ test('the problem distinguishes a resync from a blocked link, and only the latte
   t.is(record().leaving, '', 'the data on b is not deleted for another attempt');
 });
 
-test('a state is forgotten when its node is down or downgraded, and an invalid one is rejected', async (t) => {
-  const { record, report, change, down } = await start(t);
+test('a state is forgotten when its node is down, and an invalid one is rejected', async (t) => {
+  const { record, report, down } = await start(t);
   for (const id of ['a', 'b']) await report(id, {});
   t.deepEqual(Object.keys(record().states), ['a', 'b']);
   await down('a');
-  await change('b', { description: node('b', { reportsCopies: undefined }).description });
-  t.deepEqual(record().states, {});
+  t.deepEqual(Object.keys(record().states), ['b']);
   t.false((await report('a', {})).accepted);
   for (const fields of [{ disk: 'New' }, { link: '' }, { resyncBytes: 1 }, { sizeBytes: -1 }])
     await t.throwsAsync(report('b', fields), { code: 'invalid-argument' });
