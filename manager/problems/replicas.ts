@@ -1,6 +1,6 @@
 // The rules about tasks that do not run. Each missing replica is reported by the most specific rule.
 
-import { type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isPresent, isUnhealthy } from '../../shared/model/replica/replica.ts';
 import { isFailure } from '../../shared/model/replica/task.ts';
@@ -120,7 +120,9 @@ function plannedAbsence(view: ReadView, service: Service): (task: Task) => boole
   const isRestarting = (nodeId: string) => isRestartingAsPlanned(view.get('node', nodeId));
   const awaitsData = (task: Task) =>
     view.byKey('location', 'service', nameOf(service)).some(({ nodeId }) => isRestarting(nodeId)) ||
-    holdingTransfers(view, service).some(({ kind, problem, covers }) => kind === 'move' && problem === '' && covers(task));
+    holdingTransfers(view, service).some(
+      ({ kind, problem, covers }) => kind === 'move' && problem === '' && covers(task),
+    );
   return (task) => (task.nodeId === '' ? awaitsData(task) : isRestarting(task.nodeId));
 }
 

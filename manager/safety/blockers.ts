@@ -18,10 +18,10 @@ import { leavesForReboot } from '../model/volumes/locations/placed.ts';
 import { isActive, nameOf, setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ReadView } from '../store/types.ts';
-import { openTransfers, type Transfer } from './transfers.ts';
 import { isReady } from './availability.ts';
 import { quorumHazard, volumeHazard } from './redundancy.ts';
 import { mayUse, outstandingSteps, type Step, stepReason } from './steps.ts';
+import { openTransfers, type Transfer } from './transfers.ts';
 
 export type NodeAction = 'reboot' | 'upgrade' | 'removal';
 
@@ -157,7 +157,11 @@ export const BLOCKERS: readonly Blocker[] = [
     isTemporary: true,
     until: 'stop-tasks',
     reason: ({ view, node }) => {
-      const volume = transferredOn(view, node, (one) => isCopying(one) && !emptiesNode(view, one, node));
+      const volume = transferredOn(
+        view,
+        node,
+        (one) => isCopying(one) && !emptiesNode(view, one, node),
+      );
       return (
         volume && `volume ${volume} is being moved (to override, cancel the move or the drain)`
       );
@@ -188,7 +192,11 @@ export const BLOCKERS: readonly Blocker[] = [
     isTemporary: false,
     until: 'stop-tasks',
     reason: ({ view, node }) => {
-      const volume = transferredOn(view, node, (one) => isCopying(one) && emptiesNode(view, one, node));
+      const volume = transferredOn(
+        view,
+        node,
+        (one) => isCopying(one) && emptiesNode(view, one, node),
+      );
       return volume && `volume ${volume} is moving to another node`;
     },
   },
@@ -289,7 +297,11 @@ export const BLOCKERS: readonly Blocker[] = [
 ];
 
 /** Returns a volume on which a matching transfer works on the node. */
-function transferredOn(view: ReadView, node: Node, matches: (transfer: Transfer) => boolean): string | undefined {
+function transferredOn(
+  view: ReadView,
+  node: Node,
+  matches: (transfer: Transfer) => boolean,
+): string | undefined {
   for (const transfer of openTransfers(view)) {
     const site = transfer.sites.find(({ nodeId }) => nodeId === node.id);
     if (site !== undefined && matches(transfer)) return site.volume;

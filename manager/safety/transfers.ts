@@ -80,12 +80,7 @@ export function openTransfers(
     ),
   );
   const replacements = openReplacements(view).map((one) => replacementTransfer(view, one));
-  return [
-    ...moves,
-    ...clientMoves,
-    ...carries,
-    ...replacements,
-  ];
+  return [...moves, ...clientMoves, ...carries, ...replacements];
 }
 
 /** Reports whether a change can have ended the hold of a transfer. */

@@ -1,6 +1,7 @@
 import type { Engine } from '../../cli/engine/io/engine.ts';
 import { taskStatusAction } from '../../manager/store/tables.ts';
 import { TaskState, TaskStatus } from '../../shared/gen/shoal/v1/objects.ts';
+import { errorFields } from '../../shared/reasons/write.ts';
 import { until } from '../e2e/support/cluster.ts';
 import type { EngineHost } from './engine-host.ts';
 
@@ -17,7 +18,7 @@ export async function createCrashedService(host: EngineHost, engine: Engine, nam
   const status = TaskStatus.fromPartial({
     atMs: Date.now(),
     state: TaskState.FAILED,
-    err: 'task: non-zero exit (139)',
+    ...errorFields({ code: 'exited', exitCode: 139 }),
     container: { exitCode: 139 },
   });
   await host.writer.write([taskStatusAction(id, status)]);

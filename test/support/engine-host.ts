@@ -144,6 +144,7 @@ import { NO_PROXIES } from '../../shared/model/network/http-proxy.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { SHOAL_VERSION } from '../../shared/version.ts';
+import { errorFields } from '../../shared/reasons/write.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { containerConfig } from './container-config.ts';
 import { fakeSpace, HEALTHY_DISK } from './disk.ts';
@@ -937,9 +938,9 @@ export class EngineHost {
         this.#showContainer(task, state);
         const container = { containerId: containerIdOf(task), pid: 1, exitCode: 0 };
         const status = { ...task.status, container, atMs: Date.now(), state, message: 'played' };
-        const err = state === TaskState.FAILED ? 'task: non-zero exit (1)' : status.err;
+        const error = state === TaskState.FAILED && errorFields({ code: 'exited', exitCode: 1 });
         const health = this.reportsHealth && { healthy: state === TaskState.RUNNING };
-        reports.push(taskStatusAction(task.id, { ...status, err, ...health }));
+        reports.push(taskStatusAction(task.id, { ...status, ...error, ...health }));
       }
       if (reports.length > 0) await this.writer.write(reports).catch(() => undefined);
     }

@@ -41,7 +41,13 @@ export function abandonedRequests(
 export function routeSample(fields: Partial<RouteSample>, latencyMs = 20): RouteSample {
   const latencyCounts = histogramOf([latencyMs]).map((count) => count * (fields.requests ?? 0));
   const arrived = (fields.requests ?? 0) + (fields.unanswered ?? 0);
-  return RouteSample.fromPartial({ serviceId: 'web', route: 'default', latencyCounts, arrived, ...fields });
+  return RouteSample.fromPartial({
+    serviceId: 'web',
+    route: 'default',
+    latencyCounts,
+    arrived,
+    ...fields,
+  });
 }
 
 /** Returns a monitor whose clock stands still after the node `nodeId` has reported `routes` in each of 20 seconds. */

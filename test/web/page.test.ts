@@ -15,6 +15,7 @@ import { until } from '../e2e/support/cluster.ts';
 import { BROWSER_WITHIN_MS, openBrowser } from '../support/browser.ts';
 import { EngineHost } from '../support/engine-host.ts';
 import { editStack, FAST } from '../support/stack-edit.ts';
+import { updateStatusJson } from '../support/status-json.ts';
 import { abandonedRequests, measuredTraffic, routeSample } from '../support/traffic.ts';
 import { provision, publishOn } from '../support/volumes.ts';
 import { bundlePage } from './bundled-page.ts';
@@ -478,7 +479,7 @@ test.serial('the dashboard shows why an update, a move and a reboot wait', async
   const Message = 'web would have 1 of 3 ready replicas: use --allow-downtime';
   const waiting = {
     ...web,
-    UpdateStatus: { State: 'updating', Message },
+    UpdateStatus: updateStatusJson('updating', Message),
     MoveProblem: 'no node has the image',
   };
   const status = {

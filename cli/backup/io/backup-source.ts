@@ -10,7 +10,7 @@ import {
 } from '../../../shared/backups/backup-target.ts';
 import { backupsIn } from '../../../shared/backups/io/directory.ts';
 import type { StoredFile } from '../../../shared/backups/names.ts';
-import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
+import { s3Keys } from '../../../shared/backups/s3-keys.ts';
 import { listObjects, type S3Query } from '../../../shared/backups/s3-responses.ts';
 import { download, S3ResponseError, withRetries } from '../../../shared/backups/s3-retries.ts';
 import { messageOf } from '../../../shared/errors.ts';
@@ -106,7 +106,6 @@ function serverSource(engine: Engine, directory: string): SizedBackupSource {
 async function keysOf(file: string | undefined, profile: string): Promise<AwsKeys> {
   if (file !== undefined) {
     const { bytes } = await readTextFile(file);
-    checkS3Keys(bytes, profile);
     return s3Keys(bytes, profile);
   }
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN } = process.env;

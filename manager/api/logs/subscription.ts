@@ -27,9 +27,7 @@ type NodeRequest = {
 };
 
 /** How a node's stream ended. `broken` means that it was interrupted and more logs may exist. */
-export type PublicationEnd = Readonly<
-  { kind: 'done'; error: string } | { kind: 'broken' }
->;
+export type PublicationEnd = Readonly<{ kind: 'done'; error: string } | { kind: 'broken' }>;
 
 export type SubscriptionDeps = Readonly<{
   view: ReadView;

@@ -14,7 +14,6 @@ import { parseJson } from '../../../shared/json/fields.ts';
 import type { Log } from '../../../shared/log.ts';
 import {
   hostOf,
-  NO_RESPONSE,
   PORT_TIMEOUT_MS,
   PROBE_TIMEOUT_MS,
   type Probe,

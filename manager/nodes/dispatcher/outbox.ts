@@ -22,10 +22,7 @@ export interface ItemSource {
   drainRevision(): number;
 }
 
-export type TopicSource = Pick<
-  Topics,
-  'hasChanged' | 'hasUrgentChange' | 'delta' | 'snapshot'
->;
+export type TopicSource = Pick<Topics, 'hasChanged' | 'hasUrgentChange' | 'delta' | 'snapshot'>;
 
 /** With more pending keys than this, the outbox discards the keys and resends the complete set of assignments. */
 const DIRTY_MAX_KEYS = 20_000;

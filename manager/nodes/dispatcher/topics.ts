@@ -1,10 +1,5 @@
 import { getOrCreate } from './node-dependencies.ts';
-import {
-  FrameEncoding,
-  ItemEncoding,
-  type Parts,
-  type TopicContent,
-} from './topic-encoding.ts';
+import { FrameEncoding, ItemEncoding, type Parts, type TopicContent } from './topic-encoding.ts';
 import { type ChangeKind, TopicLog } from './topic-log.ts';
 
 /** The encoding of a topic. The proxies' topics are sent as ordinary items, and the others as frames. */

@@ -67,7 +67,9 @@ export class MoveDriver implements Driver {
   read(): Transfer | undefined {
     const current = this.#find();
     const location = current?.set.locations.find((one) => one.move);
-    return current && location && moveTransfer(this.#deps.store, location, current.move, current.set);
+    return (
+      current && location && moveTransfer(this.#deps.store, location, current.move, current.set)
+    );
   }
 
   async prepare(attempt: Attempt): Promise<boolean> {

@@ -176,8 +176,7 @@ export class Mirror implements ClusterView {
       return this.#rules.delete(object.id);
     }
     // The service's tasks may have been waiting for a recovery.
-    const hasVolumeArrived =
-      previous?.hold?.reason !== object.hold?.reason;
+    const hasVolumeArrived = previous?.hold?.reason !== object.hold?.reason;
     if (previous?.spec === object.spec) return hasVolumeArrived;
     const hadRules = this.#rules.has(object.id);
     this.#trackRules(object);

@@ -56,7 +56,8 @@ function missingCode(
   text: string,
   parse: (text: string) => Reason | undefined,
 ): StoredReason | undefined {
-  if (text === '' || (stored !== undefined && stored.textHash === shortHash(text))) return undefined;
+  if (text === '' || (stored !== undefined && stored.textHash === shortHash(text)))
+    return undefined;
   const reason = parse(text);
   if (reason === undefined || reason.code === 'other') return undefined;
   const { code, ...fields } = reason;

@@ -5,6 +5,7 @@ export function copyObstacle({ status, spec, description }: Node): string | unde
   const support = description?.storage?.replication;
   if (status?.state !== NodeState.READY) return 'the node is not ready';
   if (spec?.availability !== NodeAvailability.ACTIVE) return 'the node is paused or drained';
-  if (support === undefined) return 'the node has not reported its support for replicated volumes yet';
+  if (support === undefined)
+    return 'the node has not reported its support for replicated volumes yet';
   return support.problem || undefined;
 }

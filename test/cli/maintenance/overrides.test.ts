@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { CLI } from '../../support/cli.ts';
+import { errorJson, updateStatusJson } from '../../support/status-json.ts';
 
 /** The body of each route's response. Each request takes the next body of an `inTurn` list. An Error has the status 400. */
 type Script = Readonly<Record<string, object>>;
@@ -101,7 +102,7 @@ test('node drain --wait prints once why a task stays, and waits beyond the deadl
 test('node drain --wait waits for a replacement that starts, and warns about one without a node', async (t) => {
   const task = (Slot: number, NodeID: string, State: string, Err = '') => ({
     ...TASK,
-    ...{ Slot, NodeID, Status: { State, Err }, CreatedAt: '2026-01-01T00:00:00Z' },
+    ...{ Slot, NodeID, Status: { State, ...errorJson(Err) }, CreatedAt: '2026-01-01T00:00:00Z' },
   });
   const stopped = [1, 2].map((slot) => task(slot, 'h2', 'shutdown'));
   const replacements = ['preparing', 'starting', 'running'].map((state) => [
@@ -151,7 +152,7 @@ test('service update does not succeed while the update waits for replicas', asyn
     Version: { Index: 1 },
     Spec: { Name: 'db', Mode: { Replicated: { Replicas: 3 } }, TaskTemplate: {} },
     ServiceStatus: { RunningTasks: 3, DesiredTasks: 3 },
-    UpdateStatus: { State, Message },
+    UpdateStatus: updateStatusJson(State, Message),
   });
   const inTurn = [REASON, REASON, 'update in progress'].map((message) => [service(message)]);
   inTurn.push([service('update completed', 'completed')]);

@@ -17,6 +17,7 @@ import type { NodeJson } from '../../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../../shared/docker/api/volume-location.ts';
 import type { VolumeRowJson } from '../../../shared/docker/api/volume-overview.ts';
 import { SSH_ADDRESS_LABEL } from '../../../shared/labels/names.ts';
+import { errorJson } from '../../support/status-json.ts';
 
 function node(number: number, Reachability?: string, Hostname = `h${number}`): NodeJson {
   const Labels = { [SSH_ADDRESS_LABEL]: `ssh://root@server${number}` };
@@ -128,7 +129,7 @@ test('stayingVolumes() reports that the volumes of the node are unknown', (t) =>
 });
 
 function task(NodeID: string, State: string, DesiredState = 'running', Err = ''): DatedTask {
-  const Status = { Timestamp: '', State, Err };
+  const Status = { Timestamp: '', State, ...errorJson(Err) };
   return { ID: '', CreatedAt: '', ServiceID: 's', Slot: 1, NodeID, Spec: {}, DesiredState, Status };
 }
 

@@ -9,9 +9,10 @@ import { commandOf, updateWarning, variablesOf } from '../../../cli/task/one-off
 import { oneOffResult } from '../../../cli/task/one-off-result.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { partialFake } from '../../support/partial-fake.ts';
+import { errorJson } from '../../support/status-json.ts';
 
 const resultOf = (DesiredState: string, State: string, Err = '') =>
-  oneOffResult({ DesiredState, Status: { State, Err, Message: State } } as TaskJson);
+  oneOffResult({ DesiredState, Status: { State, ...errorJson(Err), Message: State } } as TaskJson);
 
 test('commandOf() replaces the arguments, or also the entrypoint', (t) => {
   t.deepEqual(commandOf(undefined, ['ls']), { Command: [], Args: ['ls'] });

@@ -8,7 +8,6 @@ import { grantMove } from '../../../manager/safety/volume-move.ts';
 import { taskDesiredStateAction } from '../../../manager/store/desired-state.ts';
 import {
   LocationMove,
-  VolumeLocation,
   MovePhase,
   NodeAvailability,
   NodeState,
@@ -271,7 +270,11 @@ test('a volume move does not stop a Compose task that may be initializing its da
     const store = storeOf({ service: [service], task: tasks });
     const members = [{ service, slot: 1, tasks, volumes: ['data-1'] }];
     const set = { members, locations: [], policy: 'follow' } as const;
-    return grantMove(store, set, moveTransfer(store, VolumeLocation.create(), LocationMove.create(), set)).refusal;
+    return grantMove(
+      store,
+      set,
+      moveTransfer(store, VolumeLocation.create(), LocationMove.create(), set),
+    ).refusal;
   };
   const [compose, starting] = [{ [LIFECYCLE_LABEL]: 'compose' }, { state: TaskState.STARTING }];
   t.deepEqual(refusal(compose, starting), { code: 'service-initializing', service: 'db' });

@@ -170,13 +170,13 @@ test("a prune keeps a service's data, also of a removed slot and on the node tha
   ]);
 });
 
-test('a prune keeps the content that 0.6.0 has set aside, unless it belonged to a service', (t) => {
+test('a prune keeps the content that a replacement has set aside, unless it belonged to a service', (t) => {
   const kept = (fields: object) => {
     const volumes = [{ volume: 'data', nodeId: 'h1', setAside: 'aside', ...fields }];
     const cluster = [clusterFixture({ volumeReplacements: [{ phase: 'done', volumes }] })];
     return keepers({ cluster }, 'aside');
   };
-  t.deepEqual(kept({}), ['h1']);
+  t.deepEqual(kept({ isStandalone: true }), ['h1']);
   t.deepEqual(kept({ locationId: 'data' }), []);
   t.deepEqual(kept({ isStandalone: false }), []);
 });

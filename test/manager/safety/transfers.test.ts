@@ -8,6 +8,7 @@ import {
 } from '../../../manager/safety/transfer-stop.ts';
 import {
   carryTransfer,
+  openTransfers,
   outdatedHoldOf,
   replacementTransfer,
   transferOfService,
@@ -191,4 +192,41 @@ test('a planned stop waits for a step that it would interrupt, or that may use o
   t.is(refusalFor('web.1', 'run'), 'step-unfinished');
   t.is(refusalFor('db.1'), 'step-unfinished');
   t.is(refusalFor('web.1'), undefined);
+});
+
+test('openTransfers() lists every kind with its phase and its nodes', (t) => {
+  const moving = (id: string, phase: MovePhase) =>
+    VolumeLocation.fromPartial({
+      id,
+      volume: id,
+      nodeId: 'h1',
+      move: { id, phase, toNodeId: 'h2' },
+    });
+  const volumeMove = { volume: 'uploads', fromNodeId: 'h1', toNodeId: 'h3', untilMs: 1 };
+  const carries = [{ id: 'c', phase: CarryPhase.STAGED, nodeId: 'h2', to: { source: 'new' } }];
+  const volumeReplacements = ['swapping', 'done'].map((phase) =>
+    VolumeReplacement.fromPartial({
+      id: phase,
+      phase,
+      volumes: [{ volume: 'data', nodeId: 'h1' }],
+    }),
+  );
+  const view = storeOf({
+    cluster: [clusterFixture({ volumeReplacements })],
+    service: [db, { ...web, volumeMove }],
+    location: [moving('a', MovePhase.WAITING), moving('b', MovePhase.STOPPING)],
+    release: [Release.fromPartial({ id: 'r', state: 'deploying', carries })],
+  });
+  t.deepEqual(
+    openTransfers(view).map(({ kind, phase, sites }) =>
+      [kind, phase, ...sites.map(({ volume, nodeId }) => `${volume}@${nodeId}`)].join(' '),
+    ),
+    [
+      'move preparing',
+      'move switching b@h1 b@h2',
+      'move switching uploads@h1 uploads@h3',
+      'carry preparing new@h2',
+      'replacement switching data@h1',
+    ],
+  );
 });

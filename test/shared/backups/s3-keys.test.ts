@@ -1,5 +1,5 @@
 import test from 'ava';
-import { checkS3Keys, s3Keys } from '../../../shared/backups/s3-keys.ts';
+import { s3Keys } from '../../../shared/backups/s3-keys.ts';
 import fc from '../../support/properties.ts';
 
 const OWN = 'aws_access_key_id = OWN\naws_secret_access_key = a/b+c=\n';
@@ -14,6 +14,7 @@ const FILES: readonly [title: string, text: string, profile: string, keys: typeo
   ['a profile of a config file', `[default]\n${OWN}[profile  work]\n${WORK}`, 'work', work],
   ['the only profile', `[work]\n${WORK}`, '', work],
   ['settings without a section', OWN, '', own],
+  ['settings before the first section', `${OWN}[work]\n${WORK}`, '', own],
   ['a BOM and CRLF', `\uFEFF[default]\n${OWN}`.replaceAll('\n', '\r\n'), '', own],
   [
     'comments',
@@ -31,15 +32,13 @@ const FILES: readonly [title: string, text: string, profile: string, keys: typeo
 ];
 for (const [title, text, profile, keys] of FILES) {
   test(`s3Keys() reads ${title}`, (t) => {
-    checkS3Keys(Buffer.from(text), profile);
     t.deepEqual(s3Keys(Buffer.from(text), profile), keys);
   });
 }
 
-test('a new schedule must select one of several profiles, and a stored one uses the first', (t) => {
+test('s3Keys() requires the choice of one of several profiles', (t) => {
   const data = Buffer.from(`[work]\n${WORK}[home]\n${OWN}`);
-  t.throws(() => checkS3Keys(data, ''), { message: /choose a profile with --profile/ });
-  t.deepEqual(s3Keys(data), work);
+  t.throws(() => s3Keys(data), { message: /choose a profile with --profile/ });
 });
 
 test('s3Keys() never substitutes other keys for a selected profile', (t) => {

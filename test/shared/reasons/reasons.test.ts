@@ -13,7 +13,13 @@ import {
   taskReason,
   updateReason,
 } from '../../../shared/reasons/read.ts';
-import { errorFields, messageFields, problemFields, stopFields, withErrorText } from '../../../shared/reasons/write.ts';
+import {
+  errorFields,
+  messageFields,
+  problemFields,
+  stopFields,
+  withErrorText,
+} from '../../../shared/reasons/write.ts';
 import { fromStatus, toStatus } from '../../../shared/rpc/status.ts';
 
 const OUT_OF_MEMORY: Reason = { code: 'out-of-memory', exitCode: 137 };
@@ -31,7 +37,10 @@ test('a stored code counts, whatever its text is', (t) => {
 
 test('a code is ignored after a writer has changed only the text', (t) => {
   const status = { message: 'started', ...errorFields(OUT_OF_MEMORY) };
-  t.deepEqual(taskReason({ ...status, err: 'task: non-zero exit (2)' }), other('task: non-zero exit (2)'));
+  t.deepEqual(
+    taskReason({ ...status, err: 'task: non-zero exit (2)' }),
+    other('task: non-zero exit (2)'),
+  );
   t.is(taskReason({ ...status, err: '' }), undefined);
   const task = Task.fromPartial(stopFields({ code: 'volume-moving', volume: 'data' }));
   t.deepEqual(stopReasonOf({ ...task, stopReason: 'its node reboots' }), other('its node reboots'));
@@ -51,11 +60,7 @@ test('an unknown or malformed code falls back to the text', (t) => {
     { code: 'stop-refused', fields: nested },
   ]) {
     const reason = { ...status.reason, ...change };
-    t.deepEqual(
-      taskReason({ ...status, reason }),
-      other(status.err),
-      JSON.stringify(change),
-    );
+    t.deepEqual(taskReason({ ...status, reason }), other(status.err), JSON.stringify(change));
   }
 });
 

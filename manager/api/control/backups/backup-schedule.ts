@@ -1,7 +1,7 @@
 import { backupPassphrase, backupTarget } from '../../../../shared/backups/backup-target.ts';
 import { SUSPENDED_TEXT } from '../../../../shared/backups/messages.ts';
 import { resticAccess, resticSecrets } from '../../../../shared/backups/restic-access.ts';
-import { checkS3Keys } from '../../../../shared/backups/s3-keys.ts';
+import { s3Keys } from '../../../../shared/backups/s3-keys.ts';
 import {
   checkExclusion,
   LONGEST_PAUSE_MS,
@@ -153,7 +153,7 @@ function check(schedule: BackupSchedule, store: Pick<ReadView, 'byName'>): void 
   backupPassphrase(secret(schedule.passphraseSecret, 'the passphrase'));
   if (target.kind === 's3' || (target.kind === 'restic' && target.location.backend === 's3')) {
     const credentials = secret(schedule.credentialsSecret, 'the S3 credentials');
-    checkS3Keys(credentials, schedule.credentialsProfile);
+    s3Keys(credentials, schedule.credentialsProfile);
   }
   if (schedule.caSecret !== '') secret(schedule.caSecret, 'root certificates');
   if (target.kind === 'restic')

@@ -106,7 +106,7 @@ export interface ReplicationSupport {
   reservedBytes?:
     | number
     | undefined;
-  /** True if the node keeps its entries in `Replication.states` up to date. */
+  /** Always true. Without it, a manager of 0.7.0 ignores the node's entries in `Replication.states`. */
   reportsCopies?: boolean | undefined;
 }
 

@@ -4,6 +4,7 @@ import type { Engine } from '../../../../cli/engine/io/engine.ts';
 import { GivenAdvice } from '../../../../cli/stack/report/io/given-advice.ts';
 import { printVisits } from '../../../../cli/stack/report/io/print-visits.ts';
 import type { ServiceJson } from '../../../../shared/docker/api/swarm.ts';
+import { errorJson } from '../../../support/status-json.ts';
 
 const ContainerSpec = { TTY: true };
 const WEB = {
@@ -17,7 +18,7 @@ const VISIT = { ServiceID: 'web', PublishedPort: 8080, TaskID: 't', Time: WEB.Up
 const failedAt = (Timestamp: string) => ({
   ID: 't',
   Spec: { ContainerSpec },
-  Status: { State: 'failed', Timestamp, Err: 'task: non-zero exit (3)' },
+  Status: { State: 'failed', Timestamp, ...errorJson('task: non-zero exit (3)') },
 });
 
 /** Without `tasks`, a request for the tasks fails. */

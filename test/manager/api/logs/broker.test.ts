@@ -249,10 +249,7 @@ test('a node that cannot resume a broken stream is reported', async (t) => {
   for (let i = 0; i < 100; i++) {
     await settle();
     const messages = i === 0 ? [line('t1', 'a')] : [];
-    await the.broker.publish(
-      'n1',
-      publications(the.sessions.lastId, messages),
-    );
+    await the.broker.publish('n1', publications(the.sessions.lastId, messages));
     await the.clock.advance(250);
   }
   t.is(await end, incomplete('node n1 is not available'));

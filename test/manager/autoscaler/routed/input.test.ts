@@ -92,7 +92,6 @@ for (const [title, fields, expected, targetMs] of [
     { ...SERVED, arrived: 50, requests: 40, errors: 30, queue: { rejected: 30, waiting: 5 } },
     { arrivals: 50, answered: 10, failed: 0, rejected: 0, lost: 0.75 },
   ],
-  ['a proxy of 0.6.0 reports arrivals indirectly', { ...SERVED, unanswered: 5 }, { arrivals: 15 }],
 ] as const) {
   test(`routedInput(): ${title}`, (t) => {
     t.like(inputOf(fields as Partial<RouteSample>, targetMs), expected);

@@ -88,7 +88,9 @@ class FakeAgent {
     return this.heard.splice(0).map((message) => {
       if (message.$case === 'ack') return `ack ${message.value.sequence}`;
       if (message.$case !== 'assignments') return message.$case;
-      const keys = this.#decoder.decode(message.value).changes.map(({ key, item }) => (item ? key : `-${key}`));
+      const keys = this.#decoder
+        .decode(message.value)
+        .changes.map(({ key, item }) => (item ? key : `-${key}`));
       return [message.value.complete ? 'complete' : 'changes', ...keys.sort()].join(' ');
     });
   }

@@ -23,10 +23,7 @@ import { comparable, type Mirror, silent, whole } from './full-assignments.ts';
 import { actionsOf, NODES, put, roundArbitrary, type Step } from './random-commits.ts';
 
 /** Returns the items as an agent decodes them. Frames omit the names of ingress endpoints. */
-function asReceived(
-  items: Mirror,
-  ingressId = 'ingress',
-): Map<string, unknown> {
+function asReceived(items: Mirror, ingressId = 'ingress'): Map<string, unknown> {
   const hasNoNames = items.has(keyOf.network(ingressId));
   const received = new Map<string, unknown>();
   for (const [key, item] of items) {
@@ -82,7 +79,7 @@ class Cluster {
   constructor(limits: Limits) {
     this.#limits = limits;
     this.#managers = [0, 1, 2].map(() => new Manager(new Store(), this.#clock, limits));
-    for (const [i, agent] of this.#agents.entries()) agent.connect(this.#manager(i), i > 0);
+    for (const [i, agent] of this.#agents.entries()) agent.connect(this.#manager(i));
   }
 
   async play(event: Event): Promise<void> {
@@ -139,8 +136,7 @@ class Cluster {
     stopped.stop();
     const manager = new Manager(this.#catchUp(stopped).store, this.#clock, this.#limits);
     this.#managers[number] = manager;
-    for (const agent of this.#agents)
-      if (agent.manager === stopped) agent.connect(manager);
+    for (const agent of this.#agents) if (agent.manager === stopped) agent.connect(manager);
   }
 
   #check(agent: Agent, update: Assignments): void {

@@ -87,7 +87,9 @@ test('encodeAssignments() produces the same bytes as the generated code', (t) =>
       const changes = keys.map((key) => AssignmentChange.fromPartial({ key, item: host(key, 1) }));
       const head = { complete: true, more: false, appliesTo: 0, resultsIn: 1, revision: 7 };
       const topics = { frames: [], resumeToken: 'token', reportApplied: true };
-      const parts = [changesPart(changes.map((change) => AssignmentChange.encode(change).finish()))];
+      const parts = [
+        changesPart(changes.map((change) => AssignmentChange.encode(change).finish())),
+      ];
       const encoded = encodeAssignments(head, parts, topics);
       const value = { ...head, changes, topics };
       t.deepEqual(ManagerMessage.decode(encoded), {

@@ -1,8 +1,19 @@
 import test from 'ava';
 import { Service, Task, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { other, type Reason } from '../../../../shared/reasons/codes.ts';
-import { isAvailabilityRefusal, moveReason, stopReasonOf, taskReason, updateReason } from '../../../../shared/reasons/read.ts';
-import { errorFields, messageFields, problemFields, stopFields } from '../../../../shared/reasons/write.ts';
+import {
+  isAvailabilityRefusal,
+  moveReason,
+  stopReasonOf,
+  taskReason,
+  updateReason,
+} from '../../../../shared/reasons/read.ts';
+import {
+  errorFields,
+  messageFields,
+  problemFields,
+  stopFields,
+} from '../../../../shared/reasons/write.ts';
 import { converted } from './converted.ts';
 
 const TASK_FAILED: Reason = { code: 'task-failed', taskId: 't1' };
@@ -97,7 +108,11 @@ test('the message of a task can decide its code', (t) => {
   const rows: readonly (readonly [message: string, err: string, Reason])[] = [
     ['the host was shut down', '', { code: 'host-shutdown' }],
     ['unhealthy', 'refused', { code: 'unhealthy', output: 'refused' }],
-    ['stopping', 'cannot stop yet: h2 may still send connections', { code: 'drain-slow', nodes: 'h2' }],
+    [
+      'stopping',
+      'cannot stop yet: h2 may still send connections',
+      { code: 'drain-slow', nodes: 'h2' },
+    ],
     [
       'pending task scheduling: h1 is drained',
       'no suitable node',
@@ -117,10 +132,14 @@ test('a stop reason gets its code', (t) => {
 
 test('the status of an update gets its code', (t) => {
   const reasonOf = (message: string) =>
-    updateReason(converted('service', Service.fromPartial({ updateStatus: { message } })).updateStatus);
+    updateReason(
+      converted('service', Service.fromPartial({ updateStatus: { message } })).updateStatus,
+    );
   for (const [message, reason] of UPDATE_MESSAGES) t.deepEqual(reasonOf(message), reason);
   t.deepEqual(
-    reasonOf('done: use "shoal service promote web" to update the rest, or "shoal service abort web"'),
+    reasonOf(
+      'done: use "shoal service promote web" to update the rest, or "shoal service abort web"',
+    ),
     { code: 'awaits-promotion', service: 'web', progress: 'done' },
   );
   t.true(isAvailabilityRefusal(reasonOf(`update in progress; waiting for ${REFUSAL}`)));

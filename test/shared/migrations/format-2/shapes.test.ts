@@ -1,6 +1,15 @@
 import test from 'ava';
 import type { CapacityState } from '../../../../shared/gen/shoal/v1/autoscale.ts';
-import { Alert, Autoscaling, Cluster, EventSink, Release, Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  Alert,
+  Autoscaling,
+  Cluster,
+  EventSink,
+  Release,
+  Secret,
+  Task,
+  TaskState,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { problemOf } from '../../../../shared/problems/problem.ts';
 import { converted, stored } from './converted.ts';
@@ -28,7 +37,13 @@ test('the tasks of a slot keep their order, whichever of them have sequence numb
     [none, 1, 2, none, none, 3, none],
   ]) {
     const tasks = numbers.map((sequence, at) =>
-      Task.fromPartial({ id: `t${at}`, serviceId: 's', slot: 1, sequence, meta: { createdAtMs: at } }),
+      Task.fromPartial({
+        id: `t${at}`,
+        serviceId: 's',
+        slot: 1,
+        sequence,
+        meta: { createdAtMs: at },
+      }),
     );
     const after = tasks.map((task) =>
       converted('task', task, ...tasks.flatMap((one) => (one === task ? [] : stored('task', one)))),
@@ -57,7 +72,7 @@ test('an alert gets the details of its kind', (t) => {
     ['crash-loop', 'service', 'warning', ''],
     ['release-failed', 'stack', 'warning', 'shop'],
     ['route-down', 'service', 'critical', ''],
-  ]) {
+  ] as const) {
     const old = Alert.fromPartial({ kind, subjectName: 'shop', meta: { createdAtMs: 5 } });
     const alert = converted('alert', old);
     t.is(alert.details?.sinceMs, 5);
@@ -74,7 +89,7 @@ test('a sink whose failure was dropped gets the message of its alert', (t) => {
     ['a', '', ''],
     ['a', 'timed out', 'timed out'],
     ['b', undefined, ''],
-  ]) {
+  ] as const) {
     t.is(converted('sink', EventSink.fromPartial({ id, failure: before }), alert).failure, after);
   }
 });
@@ -101,12 +116,18 @@ test('an operating point gets its rate as its demand, and an incomplete bottlene
   const [old, current] = [{ rate: 5 }, { rate: 5, demand: 5 }];
   for (const [before, after] of [
     [{ trial: { before: old } }, { trial: { before: current } }],
-    [{ bottleneck: { before: old, after: old } }, { bottleneck: { before: current, after: current } }],
+    [
+      { bottleneck: { before: old, after: old } },
+      { bottleneck: { before: current, after: current } },
+    ],
     [{ bottleneck: { before: old } }, {}],
   ] as const) {
     t.deepEqual(converted('autoscaling', recordOf(before)), recordOf(after));
   }
-  for (const point of [{ rate: 5, demand: 0 }, { rate: 5, value: 2 }]) {
+  for (const point of [
+    { rate: 5, demand: 0 },
+    { rate: 5, value: 2 },
+  ]) {
     const record = recordOf({ trial: { before: point } });
     t.is(converted('autoscaling', record), record);
   }
@@ -124,5 +145,32 @@ test('an unfinished undo gets its omission from the warning about the service', 
   ] as const) {
     const release = Release.fromPartial({ ...undo, warnings, ...change });
     t.is(converted('release', release).omission, omission);
+  }
+});
+
+test('a backup schedule gets the name of the profile that it has used implicitly', (t) => {
+  const keys = 'aws_access_key_id = ID\naws_secret_access_key = KEY\n';
+  const several = `[sso]\nregion = eu\n[profile büro]\n${keys}[home]\n${keys}`;
+  for (const [data, before, after] of [
+    [Buffer.from(several), '', 'büro'],
+    [Buffer.from(several.replaceAll('\n', '\r\n'), 'latin1'), '', 'büro'],
+    [Buffer.from(several, 'utf16le'), '', 'büro'],
+    [Buffer.from(`\uFEFF${several}`, 'utf16le'), '', 'büro'],
+    [Buffer.from(`\uFEFF${several}`, 'utf16le').swap16(), '', 'büro'],
+    [Buffer.from(several), 'home', 'home'],
+    [Buffer.from(`${several}[default]\n${keys}`), '', ''],
+    [Buffer.from(`${keys}${several}`), '', ''],
+    [Buffer.from(`[home]\n${keys}`), '', ''],
+    [Buffer.from('ID:KEY'), '', ''],
+    [Buffer.from([0xff, 0, 1]), '', ''],
+  ] as const) {
+    const backupSchedule = { credentialsSecret: 's3', credentialsProfile: before };
+    const secret = stored('secret', Secret.fromPartial({ spec: { name: 's3', data } }));
+    const { spec } = converted(
+      'cluster',
+      Cluster.fromPartial({ spec: { backupSchedule } }),
+      secret,
+    );
+    t.is(spec?.backupSchedule?.credentialsProfile, after);
   }
 });

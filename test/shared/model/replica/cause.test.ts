@@ -2,6 +2,7 @@ import test from 'ava';
 import { causeOf as taskCause } from '../../../../shared/model/replica/cause.ts';
 import { plainError } from '../../../../shared/reasons/plain-error.ts';
 import { taskJsonReason } from '../../../../shared/reasons/read.ts';
+import { errorJson } from '../../../support/status-json.ts';
 
 const pinned = (error: string) =>
   `No such image: web@sha256:00 (no cluster node has the image, and the registry pull failed: ${error})`;
@@ -38,7 +39,7 @@ const causeOf = (Err: string, isRejected: boolean, mountTargets: string[] = []) 
   taskCause({
     state: isRejected ? 'rejected' : 'failed',
     error: Err,
-    reason: taskJsonReason({ Err }),
+    reason: taskJsonReason(errorJson(Err)),
     hasClients: false,
     mountTargets,
   });

@@ -6,6 +6,7 @@ import {
   type FailingReplica,
   waitingState,
 } from '../../../../shared/project/wait/service-state.ts';
+import { errorJson } from '../../../support/status-json.ts';
 
 const MISSING_BIND = 'invalid mount config for type "bind": bind source path does not exist: /srv';
 
@@ -32,7 +33,7 @@ function failureAfter(
       ...(Mode.Replicated && { Slot: 1 }),
       Spec: {},
       DesiredState: 'shutdown',
-      Status: { State: 'rejected', Timestamp, Message: '', Err },
+      Status: { State: 'rejected', Timestamp, Message: '', ...errorJson(Err) },
     });
     const found = new Map([['web', stateOfJson(service, tasks.slice(-history))]]);
     const { states, observations } = monitor(found, seen, { monotonicMs: atMs, wallMs: atMs });

@@ -6,6 +6,7 @@ import { unreadyWarnings, withEndlessWait } from '../../../../shared/project/wai
 import { type ServiceFacts, serviceState } from '../../../../shared/project/wait/service-state.ts';
 import { beginWait, checkWait } from '../../../../shared/project/wait/wait.ts';
 import { reasonField } from '../../../../shared/reasons/encoding.ts';
+import { updateStatusJson } from '../../../support/status-json.ts';
 
 const REPLICATED = { Replicated: { Replicas: 2 } };
 const JOB = { ReplicatedJob: { TotalCompletions: 1 } };
@@ -147,7 +148,7 @@ test('a paused update and a timeout report the task that has exited', (t) => {
     return checkWait(all, false, { withinMs: 1000, updated: new Set() }, beginWait(0), 2000);
   };
   const Message = 'update paused due to failure or early termination of task 0';
-  t.like(waitFor(['failed preparing'], { UpdateStatus: { State: 'paused', Message } }), {
+  t.like(waitFor(['failed preparing'], { UpdateStatus: updateStatusJson('paused', Message) }), {
     message: 'web: the update is paused due to failure or early termination of task 0: exit 1',
     task: { id: '0' },
   });
@@ -186,7 +187,8 @@ test('a slow pull is not reported as a failure', (t) => {
 
 test('a rollback reports the result of the canary, or else the error of a task', (t) => {
   const reason = (State: string, Message: string) =>
-    stateOf(REPLICATED, ['failed'], { UpdateStatus: { State, Message } }).rollbackReason;
+    stateOf(REPLICATED, ['failed'], { UpdateStatus: updateStatusJson(State, Message) })
+      .rollbackReason;
   t.is(reason('rollback_completed', 'rollback completed: canary failed'), 'canary failed');
   t.is(reason('rollback_completed', 'rollback completed'), 'exit 1');
   t.is(reason('completed', 'update completed: canary passed'), undefined);

@@ -6,6 +6,7 @@ import { Store } from '../../../../../manager/store/store.ts';
 import type { ReadView } from '../../../../../manager/store/types.ts';
 import { SOCKET_CALLER } from '../../../../../shared/access/caller.ts';
 import { type Task, TaskState } from '../../../../../shared/gen/shoal/v1/objects.ts';
+import { errorFields } from '../../../../../shared/reasons/write.ts';
 import { controlFixture } from '../../../../support/control.ts';
 import {
   nodeFixture,
@@ -110,7 +111,11 @@ test('usageNodes() samples a large cluster, and prefers nodes with OOM kills', a
   const node = Array.from({ length: 300 }, (_, index) => nodeFixture({ id: `n${index}` }));
   const idle = serviceFixture({ spec: { name: 'idle' } });
   const small = serviceFixture({ spec: { name: 'small' } });
-  const status = { state: FAILED, atMs: NOW_MS, err: 'task: non-zero exit (137): out of memory' };
+  const status = {
+    state: FAILED,
+    atMs: NOW_MS,
+    ...errorFields({ code: 'out-of-memory', exitCode: 137 }),
+  };
   const tasks = [
     ...node.map(({ id }, index) => taskOf(web, { nodeId: id, slot: index + 1 })),
     failed(0, { nodeId: 'n299', status }),

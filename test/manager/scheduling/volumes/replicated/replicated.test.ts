@@ -132,7 +132,7 @@ for (const [title, others, message] of [
   ['a second node', [], /only one can hold a copy of data: join a second node/],
   ['the module', [node('b', { problem: 'install drbd-utils' })], /b: install drbd-utils/],
   ['space', [node('b', { freeBytes: GIB - 1 })], /b: not enough space/],
-  ['support', [{ ...node('b'), description: undefined }], /b: .*upgrade it/],
+  ['support', [{ ...node('b'), description: undefined }], /b: .*has not reported its support/],
 ] as const) {
   test(`creation fails without ${title}`, async (t) => {
     const { store, random } = await storeFixture({ node: [node('a'), ...others] });
