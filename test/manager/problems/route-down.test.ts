@@ -54,7 +54,7 @@ async function site(t: ExecutionContext, options: Record<string, string> = {}, r
     probes: [] as SentProbe[],
     /** The tasks that the proxy avoids. */
     unresponsive: [] as string[],
-    /** Without a result, the node returns `status` as version 0.5.0 does. */
+    /** Without a result, the node returns only `status`. */
     page: (_probe: SentProbe): object | undefined => undefined,
   };
   const getFromNode: NodeGet = async (_node, target, signal) => {
@@ -63,7 +63,7 @@ async function site(t: ExecutionContext, options: Record<string, string> = {}, r
     if (app.delayMs > 0) await sleepOrAbort(clock, app.delayMs, signal);
     return {
       status: 200,
-      chunks: ReadableStream.from([JSON.stringify(app.page(sent) ?? app.status)]),
+      chunks: ReadableStream.from([JSON.stringify(app.page(sent) ?? { Status: app.status })]),
     };
   };
   const traffic = new TrafficMonitor({ store, clock, log: silentLog, getFromNode });

@@ -148,7 +148,7 @@ function checkedSpec(view: ReadView, spec: MaintenanceSpec | undefined): Mainten
   if (kind === 'reboot')
     return { ...common, version: '', packages: {}, originNodeId: '', batchSize: 0 };
   if (!/^\d+\.\d+\.\d+[\w.+~-]{0,50}$/.test(spec.version))
-    throw invalid(`invalid version ${JSON.stringify(spec.version)}: expected, for example, 0.3.0`);
+    throw invalid(`invalid version ${JSON.stringify(spec.version)}: expected, for example, 1.2.0`);
   const packages = Object.entries(spec.packages);
   const isValid = ([architecture, digest]: readonly [string, string]) =>
     /^(amd64|arm64)$/.test(architecture) && /^[0-9a-f]{64}$/.test(digest);

@@ -467,19 +467,6 @@ test('a change of a problem is sent only if it is worse, or if the sink will not
   }
 });
 
-test('the alert of an older leader is not sent again when it gets its details', async (t) => {
-  const world = await new World().addSink();
-  await world.writer.write([createAction('alert', { ...alertOf('h1', {}), details: undefined })]);
-  await world.clock.advance(MINUTE);
-  await world.changeLeader();
-  await world.update('h1', { ...CRITICAL, sinceMs: world.clock.now() });
-  await world.clock.advance(MINUTE);
-  await world.toggle('h1');
-  await world.clock.advance(MINUTE);
-  t.deepEqual(world.titles, ['Node down: h1', 'Resolved: Node down: h1']);
-  await world.stop();
-});
-
 test('a lasting failure is stored through elections until a message arrives, and a single one is not', async (t) => {
   for (const kind of ['retry', 'refused', 'rejected'] as const) {
     const world = await new World().addSink();
@@ -541,7 +528,7 @@ test('a heartbeat URL that fails is stored as failing until it responds again', 
   await world.stop();
 });
 
-test('a failing sink is reported through another one, and an older leader does not resolve that', async (t) => {
+test('a failing sink is reported through another one, and an election does not resolve that', async (t) => {
   const world = new World();
   world.derivesProblems = true;
   await world.addSink();
@@ -553,10 +540,6 @@ test('a failing sink is reported through another one, and an older leader does n
     type === 'heartbeat' ? { kind: 'refused', error: 'status 404' } : SENT;
   await world.writer.write([createAction('config', monitor)]);
   t.deepEqual(await world.titlesWithin(2 * MINUTE), ['Sink failing: monitor']);
-  await world.stop();
-  const { meta, acknowledgedIndex = 0 } = world.store.get('sink', monitor.id) ?? {};
-  const ofOlderLeader = EventSink.fromPartial({ id: monitor.id, meta, acknowledgedIndex });
-  await world.writer.write([updateAction('sink', ofOlderLeader)]);
   await world.changeLeader();
   t.deepEqual(await world.titlesWithin(10 * MINUTE), []);
   world.respond = () => SENT;

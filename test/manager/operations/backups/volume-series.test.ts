@@ -28,8 +28,8 @@ type Day = Readonly<{
   /** The volumes that each node reports, as names or as JSON. A node that is not listed has none. */
   volumes: Readonly<Record<string, readonly (string | object)[]>>;
   records?: readonly VolumeLocation[];
-  /** The report's `WrittenTogether`. With `null`, the nodes are of an older version. */
-  together?: readonly (readonly string[])[] | null;
+  /** The report's `WrittenTogether`. */
+  together?: readonly (readonly string[])[];
   bytes?: number;
   down?: string;
   /** The volume whose upload fails. */
@@ -249,15 +249,6 @@ test('the volumes that containers write together are requested together', async 
   });
   t.deepEqual([requests, status.stored], [['a+b+c', 'd', 'e live'], 5]);
 
-  const old = await target().backUp({
-    volumes: { h1: ['shop_db', 'shop_wal', 'a'] },
-    together: null,
-  });
-  t.deepEqual(old.requests, ['a', 'shop_db', 'shop_wal']);
-  t.deepEqual(
-    old.status.warnings.map((text) => /^volume (\w+).*same pause/.exec(text)?.[1]),
-    ['shop_db', 'shop_wal'],
-  );
 });
 
 test('an incomplete group displaces no backup, and a new leader copies all of it again', async (t) => {

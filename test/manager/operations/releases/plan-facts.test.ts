@@ -138,7 +138,7 @@ test('allowEmptyVolumes is enough for a rollback to a volume that no longer exis
   t.is(sourceOf(world), 'old');
 });
 
-test('older clients, automatic rollbacks and pruning are never refused', async (t) => {
+test('requests without allowDestructive, automatic rollbacks and pruning are never refused', async (t) => {
   const world = await StackFixture.start();
   await world.deploy([db('old'), web()]);
   t.like(await world.deploy([db('new'), web()]), { state: 'deployed' });
@@ -203,7 +203,7 @@ test('the facts have the changes that the files of a user can lack', async (t) =
 
   await world.deploy([web('A=3')], { caller: bob });
   t.deepEqual([await earlier(ann), await earlier(bob)], [['A=1 3 bob'], []]);
-  t.is((await factsOf(world, web()))?.envFiles, undefined, 'an older client records none');
+  t.is((await factsOf(world, web()))?.envFiles, undefined, 'a request without them records none');
 
   await world.edit('web', () => web('A=3', 'B=1'));
   t.deepEqual(await earlier(ann), ['A=3 0 ', 'A=1,B=1 3 bob']);

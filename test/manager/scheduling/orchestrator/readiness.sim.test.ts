@@ -90,7 +90,7 @@ for (const [title, fields, expected, options, next] of [
   ['no capacity for a second task', { task: RESERVED }, LAST, { nodes: 1 }],
   ["Docker's client", { labels: {} }, LAST],
   ['a worker', {}, LAST, { first: { ports: [], silentMs: 0 } }],
-  ['an agent of version 0.6.0', {}, LAST, { first: {} }],
+  ['a task that has reported no listeners', {}, LAST, { first: {} }],
 ] as const satisfies [string, Fields, object, object?, Fields?][]) {
   test(`the update of a service without a route keeps ${expected.fewest} ready with ${title}`, async (t) => {
     const { cluster, seen, ready, replaceWith, update, state } = await start(t, fields, options);
