@@ -11,7 +11,7 @@ import { createAction, removeAction, updateAction } from '../../../../manager/st
 import type { Writer } from '../../../../manager/store/types.ts';
 import { StoreWriter } from '../../../../manager/store/writer.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
-import { Alert, EventSink, type ProblemDetails } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Alert, type ProblemDetails } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { randomInt } from '../../../../shared/random.ts';

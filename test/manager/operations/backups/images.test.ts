@@ -67,7 +67,7 @@ function service(current: string, previous?: string): Service {
   return { ...using(current), previousSpec: previous ? using(previous).spec : undefined };
 }
 
-/** `unpublished` is undefined for a node that is too old to report its images. */
+/** `unpublished` is undefined for a node that has not reported its images. */
 function node(
   id: string,
   unpublished: string[] | undefined,
@@ -287,7 +287,7 @@ test('without a listing, blobs are stored once a day', async (t) => {
 test('nodes are asked about images that they do not report', async (t) => {
   const the = await target(t);
   const services = [service('nginx:1'), service('tool'), service(V1.reference)];
-  await the.backUp(1, { service: services, node: [node('old', undefined)] });
+  await the.backUp(1, { service: services, node: [node('new', undefined)] });
   const { entries, warnings } = await the.imagesAt(1);
   t.like(entries, [{ name: 'tool', tags: ['tool:latest'] }, { name: V1.reference }]);
   t.is(entries.length, 2);

@@ -89,7 +89,7 @@ function target(selection: Partial<VolumeBackupSettings> = { all: true }, keepCo
         }));
         return {
           status: 200,
-          chunks: Readable.from([JSON.stringify({ Own, WrittenTogether: together ?? undefined })]),
+          chunks: Readable.from([JSON.stringify({ Own, WrittenTogether: together })]),
         };
       }
       const names = searchParams.getAll('name');

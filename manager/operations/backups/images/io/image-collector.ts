@@ -103,7 +103,7 @@ export class ImageCollector {
 
   /**
    * Returns the digest of an image that is in no registry, and the nodes that are known to have it. Nodes report such
-   * images if a spec has their digest. They are asked if the spec has none.
+   * images if a spec has their digest. They are asked if the spec has none, or if they have not reported their images.
    */
   async #locate(
     { name, digest }: ImageNeed,
@@ -115,19 +115,19 @@ export class ImageCollector {
     // Only the previous list shows the origin of an image whose nodes have been removed.
     const title = entryTitle({ kind: 'image', name });
     const wasListed = earlier !== undefined || previous.some((entry) => entry.name === title);
-    if (digest !== undefined)
-      return holders.length > 0 || wasListed ? { digest, holders } : undefined;
-    const canAnswer = ({ description }: Node) => Boolean(description?.imagePort);
+    if (digest !== undefined && (holders.length > 0 || wasListed)) return { digest, holders };
+    const canAnswer = ({ description }: Node) =>
+      Boolean(description?.imagePort) && (digest === undefined || !description?.images);
     let isPulled = false;
     try {
       const candidates = [...runners, ...this.#managers].filter(canAnswer);
       const found = await this.#first(candidates, async (node, signal) => {
-        const image = await nodes.find(node, name, signal);
+        const image = await nodes.find(node, digest ?? name, signal);
         isPulled ||= image?.isPulled === true;
         return image?.isPulled === false ? { digest: image.digest, holders: [node] } : undefined;
       });
       if (found !== undefined || isPulled) return found;
-      if (runners.filter(canAnswer).some(isDown)) throw absent(runners);
+      if (digest === undefined && runners.filter(canAnswer).some(isDown)) throw absent(runners);
     } catch (error) {
       if (isPulled) return undefined;
       if (earlier === undefined) throw error;
