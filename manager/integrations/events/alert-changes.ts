@@ -43,6 +43,6 @@ export function alertChangeOf(
   if (action === 'remove') return isMatch ? 'end' : undefined;
   if (previous === undefined || !matches(previous, filter)) return isMatch ? 'begin' : undefined;
   if (!isMatch) return 'mute';
-  const hasRecurred = problemOf(object).sinceMs > problemOf(previous).sinceMs;
+  const hasRecurred = (object.details?.sinceMs ?? 0) > (previous.details?.sinceMs ?? 0);
   return hasRecurred || rankOf(object) < rankOf(previous) ? 'escalate' : undefined;
 }

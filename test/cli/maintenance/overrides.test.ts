@@ -137,7 +137,8 @@ test('node rm waits for a blocker that appears during the drain', async (t) => {
 });
 
 test('node rm --force does not abandon a volume that only waits for replicas', async (t) => {
-  const Move = { Phase: 'copying', Problem: REASON, CopiedBytes: 0 };
+  const Reason = { Code: 'availability-rule', Fields: { text: REASON } };
+  const Move = { Phase: 'copying', Problem: REASON, Reason, CopiedBytes: 0 };
   const { output, writes } = await shoal(t, 'node rm h2 --force --deadline 0s', {
     'GET /nodes/h2': node({ Availability: 'drain' }),
     'GET /cluster/volume-locations': [{ ID: 'v', Volume: 'data', Move, PendingCleanups: [] }],

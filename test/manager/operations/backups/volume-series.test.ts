@@ -248,7 +248,6 @@ test('the volumes that containers write together are requested together', async 
     together,
   });
   t.deepEqual([requests, status.stored], [['a+b+c', 'd', 'e live'], 5]);
-
 });
 
 test('an incomplete group displaces no backup, and a new leader copies all of it again', async (t) => {

@@ -84,6 +84,10 @@ test('a release or its rollback replaces several members only with allowDowntime
   await world.client.rollBack({ to: 1, allowDowntime: true, ...checked });
   t.like(await world.untilEnded(), { state: 'deployed', rollbackTo: 1 });
 
-  t.like(await world.deploy(group('xyc')), { state: 'deployed' }, 'a request without allowDestructive');
+  t.like(
+    await world.deploy(group('xyc')),
+    { state: 'deployed' },
+    'a request without allowDestructive',
+  );
   t.like(await world.deploy(group('c'), checked), { state: 'deployed' }, 'the group only shrinks');
 });
