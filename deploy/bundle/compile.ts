@@ -7,7 +7,14 @@ import type { BuildOptions, Plugin } from 'esbuild';
 export type Compiled = Readonly<{ source: string; sourceMap: string }>;
 
 /** Packages that only optional features load. They stay in `node_modules`, so that they cost nothing until then. */
-const EXTERNAL = ['@grpc/proto-loader', '@nats-io/*', 'ioredis', 'nodemailer', 'openid-client'];
+const EXTERNAL = [
+  '@grpc/proto-loader',
+  '@nats-io/*',
+  'ioredis',
+  'nodemailer',
+  'openid-client',
+  'ws',
+];
 
 /** Matches the reference to a worker's or a child process's entry file. */
 const PROGRAM_URL = /'([^'\n]+)\.ts', import\.meta\.url/g;

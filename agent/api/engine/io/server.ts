@@ -29,7 +29,7 @@ import { PacedConnection, UNDELIVERED_INPUT_MS } from './paced-connection.ts';
 import { grantSocket } from './socket-access.ts';
 import { readExactly, SocketInput } from './socket-input.ts';
 import { clientOf, openTcpListeners } from './tcp-listeners.ts';
-import { webSocketDuplex, webSocketHeaders } from './websocket.ts';
+import { isWebSocket, serveWebSocket } from './websocket.ts';
 
 // An ESM import of node:http evaluates all its exports, which loads fetch and WebSocket and costs 1 MiB of memory.
 const { createServer, STATUS_CODES } = process.getBuiltinModule('node:http');
@@ -452,11 +452,6 @@ export class EngineServer {
       await this.#answerRaw(reply, socket);
       return;
     }
-    const framed = webSocketHeaders(request);
-    const headers =
-      framed ??
-      `Content-Type: ${reply.contentType}\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nApi-Version: ${API_VERSION}\r\n`;
-    socket.write(`HTTP/1.1 101 UPGRADED\r\n${headers}\r\n`);
     void this.#detectDisconnect(socket, gone.signal);
     const duplex: Duplex = {
       input: () => after(body, input),
@@ -468,10 +463,15 @@ export class EngineServer {
         socket.end();
       },
     };
-    const webSocket = framed === undefined ? undefined : webSocketDuplex(duplex);
     try {
-      await reply.run(webSocket ?? duplex);
-      await webSocket?.end();
+      if (isWebSocket(request)) {
+        await serveWebSocket(request, duplex, (framed) => reply.run(framed));
+      } else {
+        socket.write(
+          `HTTP/1.1 101 UPGRADED\r\nContent-Type: ${reply.contentType}\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nApi-Version: ${API_VERSION}\r\n\r\n`,
+        );
+        await reply.run(duplex);
+      }
     } finally {
       isHalfClosed = false;
       clearTimeout(undelivered);

@@ -1,32 +1,74 @@
-import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
+import { Duplex as NodeDuplex } from 'node:stream';
+import type { WebSocket } from 'ws';
 import type { Duplex } from '../../http/http.ts';
-import { ClientFrames, closeFrame, dataFrame } from '../streams/websocket-frames.ts';
 
-/** The GUID from RFC 6455 with which a server proves that it understood the WebSocket handshake. */
-const MAGIC = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
+/** A message is buffered until it is complete. A larger one closes the WebSocket with status 1009. */
+const MAX_MESSAGE_BYTES = 4 << 20;
+/** Pings get no response while more output than this is waiting for the client. */
+const MAX_UNSENT_BYTES = 256 << 10;
+const NORMAL_CLOSURE = 1_000;
 
-/** Returns the response headers for a WebSocket handshake, or undefined if the client requested another protocol. */
-export function webSocketHeaders({ headers }: IncomingMessage): string | undefined {
-  const key = headers['sec-websocket-key'];
-  if (headers.upgrade?.toLowerCase() !== 'websocket' || key === undefined) return undefined;
-  const accept = createHash('sha1').update(`${key}${MAGIC}`).digest('base64');
-  return `Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Accept: ${accept}\r\n`;
+export function isWebSocket({ headers }: IncomingMessage): boolean {
+  return headers.upgrade?.toLowerCase() === 'websocket' && 'sec-websocket-key' in headers;
 }
 
-/** Wraps a raw connection in WebSocket framing. `end` sends a close frame. */
-export function webSocketDuplex(raw: Duplex): Duplex & { end(): Promise<void> } {
-  return {
-    async *input() {
-      const frames = new ClientFrames();
-      for await (const chunk of raw.input()) {
-        const { data, answers, isClosed } = frames.push(chunk);
-        for (const answer of answers) await raw.write(answer);
-        yield* data;
-        if (isClosed) return;
-      }
+/**
+ * Completes the WebSocket handshake on a raw connection, and calls `run` unless the handshake is invalid. As in Docker, the
+ * messages form a byte stream in each direction. The caller closes the connection.
+ */
+export async function serveWebSocket(
+  request: IncomingMessage,
+  raw: Duplex,
+  run: (duplex: Duplex) => Promise<void>,
+): Promise<void> {
+  const { WebSocketServer, createWebSocketStream } = await import('ws');
+  const server = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    maxPayload: MAX_MESSAGE_BYTES,
+    autoPong: false,
+    skipUTF8Validation: true,
+    handleProtocols: () => false,
+  });
+  const connection = streamOf(raw);
+  const closed = new Promise<undefined>((resolve) => connection.once('close', resolve));
+  const opened = new Promise<WebSocket>((resolve) =>
+    server.handleUpgrade(request, connection, Buffer.alloc(0), resolve),
+  );
+  const socket = await Promise.race([opened, closed.then(() => undefined)]);
+  if (socket === undefined) return;
+  socket.on('ping', (data) => {
+    if (socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.pong(data);
+  });
+  // An invalid frame makes `input` throw. The listener covers a handler that reads no input.
+  const messages = createWebSocketStream(socket).on('error', () => undefined);
+  try {
+    await run({
+      input: () => messages.iterator({ destroyOnReturn: false }),
+      // As on a raw connection, output for a client that has left is dropped.
+      write: (data) => new Promise((resolve) => socket.send(data, () => resolve())),
+    });
+    socket.close(NORMAL_CLOSURE);
+  } finally {
+    connection.end();
+    await closed;
+  }
+}
+
+/** Returns a stream that closes when its output has ended, and leaves the raw connection open. */
+function streamOf(raw: Duplex): NodeDuplex {
+  const input = raw.input()[Symbol.asyncIterator]();
+  const stream: NodeDuplex = new NodeDuplex({
+    read() {
+      input.next().then(
+        ({ done, value }) => stream.push(done ? null : value),
+        (error: Error) => stream.destroy(error),
+      );
     },
-    write: (data) => raw.write(dataFrame(data)),
-    end: () => raw.write(closeFrame()),
-  };
+    writev(chunks, done) {
+      raw.write(Buffer.concat(chunks.map(({ chunk }) => chunk))).then(() => done(), done);
+    },
+  });
+  return stream.once('finish', () => stream.destroy());
 }

@@ -1,10 +1,12 @@
 // Tests the engine's server with Node's built-in WebSocket client. The client does not support Unix sockets, so it
 // connects through a TCP proxy.
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
+import { WebSocket as RawClient } from 'ws';
 import { EngineServer } from '../../../../../agent/api/engine/io/server.ts';
 import { silentLog } from '../../../../../shared/log.ts';
 
@@ -58,4 +60,40 @@ test('a WebSocket client sends and receives bytes and sees the close', async (t)
   );
   t.is(code, 1_000);
   t.is(text, `hello${long}bye`);
+});
+
+test('fragments and text that is not UTF-8 are input, and a ping gets a pong', async (t) => {
+  const client = new RawClient(await echo(t));
+  const received: Buffer[] = [];
+  client.on('message', (data: Buffer) => received.push(data));
+  await once(client, 'open');
+  client.send(Buffer.of(0xff), { binary: false, fin: false });
+  client.ping('p');
+  t.is(String((await once(client, 'pong'))[0]), 'p');
+  client.send(Buffer.of(0xfe), { binary: false });
+  while (received.length < 2) await once(client, 'message');
+  client.close(1_000);
+  t.is((await once(client, 'close'))[0], 1_000);
+  t.is(Buffer.concat(received).toString('latin1'), 'hello\xff\xfe');
+});
+
+test('an unmasked frame or an oversized message closes the WebSocket', async (t) => {
+  const url = await echo(t);
+  for (const [data, options, status] of [
+    [Buffer.from('a'), { mask: false }, 1_002],
+    [Buffer.alloc((4 << 20) + 1), {}, 1_009],
+  ] as const) {
+    const client = new RawClient(url).on('error', () => undefined);
+    await once(client, 'open');
+    client.send(data, options);
+    t.is(await new Promise((resolve) => client.once('close', resolve)), status);
+  }
+});
+
+test('an invalid handshake is rejected', async (t) => {
+  const socket = connect(Number(new URL(await echo(t)).port), '127.0.0.1');
+  socket.write(
+    'GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Key: x\r\n\r\n',
+  );
+  t.regex(Buffer.concat(await socket.toArray()).toString(), /^HTTP\/1.1 400 .*Sec-WebSocket-Key/s);
 });
