@@ -1,5 +1,6 @@
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs';
 import { messageOf } from '../../errors.ts';
+import { decodeText } from '../../text/decode.ts';
 import { isOsvRecord, type OsvRecord } from '../osv.ts';
 import { zipFiles } from './zip-files.ts';
 
@@ -33,9 +34,9 @@ function isZip(path: string): boolean {
   }
 }
 
-function* zipRecords(path: string): Generator<unknown> {
-  for (const { name, content } of zipFiles(path)) {
-    if (name.endsWith('.json')) yield parsed(content.toString(), `${path}, ${name}`);
+async function* zipRecords(path: string): AsyncGenerator<unknown> {
+  for await (const { name, content } of zipFiles(path)) {
+    if (name.endsWith('.json')) yield parsed(content, `${path}, ${name}`);
   }
 }
 
@@ -52,7 +53,7 @@ async function* textRecords(path: string): AsyncGenerator<unknown> {
       if (!isFirst)
         throw new Error(`${path}, line ${number}: ${messageOf(error)}`, { cause: error });
       // The first line is not valid JSON by itself, so parse the file as one multi-line document.
-      yield* recordsIn(parsed(await wholeText(path), path));
+      yield* recordsIn(parsed(await wholeFile(path), path));
       return;
     }
     yield* recordsIn(value);
@@ -66,15 +67,16 @@ function recordsIn(value: unknown): readonly unknown[] {
   return Array.isArray(vulns) ? vulns : [value];
 }
 
-function parsed(text: string, where: string): unknown {
+function parsed(bytes: Uint8Array, where: string): unknown {
+  const text = decodeText(bytes, where);
   try {
-    return JSON.parse(text.replace(/^\uFEFF/, ''));
+    return JSON.parse(text);
   } catch (error) {
     throw new Error(`${where} is not JSON: ${messageOf(error)}`, { cause: error });
   }
 }
 
-async function wholeText(path: string): Promise<string> {
+async function wholeFile(path: string): Promise<Buffer> {
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const part of createReadStream(path) as AsyncIterable<Buffer>) {
@@ -82,7 +84,7 @@ async function wholeText(path: string): Promise<string> {
     if (bytes > MAX_TEXT_BYTES) throw tooLong(path);
     parts.push(part);
   }
-  return Buffer.concat(parts).toString();
+  return Buffer.concat(parts);
 }
 
 async function* lines(path: string): AsyncGenerator<string> {

@@ -82,7 +82,17 @@ test('an invalid database file is rejected instead of being treated as empty', a
   t.is(await idsIn('no json', zipOf({ 'notes.txt': 'x' })), 'FILE contains no OSV records');
   t.regex(await idsIn('bad json', zipOf({ 'A.json': '{' })), /^FILE, A.json is not JSON: /);
   const whole = zipOf({ 'A.json': a, 'B.json': b });
-  t.is(await idsIn('cut', whole.subarray(0, 60)), 'FILE is a damaged zip: download it again');
+  t.regex(await idsIn('cut', whole.subarray(0, 60)), /^FILE is a damaged .*: download it again$/);
+});
+
+test('a file in a zip cannot exceed its declared size or the limit', async (t) => {
+  const withSize = (bytes: number) => {
+    const zip = zipOf({ 'A.json': ' '.repeat(1 << 20) });
+    zip.writeUInt32LE(bytes, zip.indexOf('PK\x01\x02') + 24);
+    return zip;
+  };
+  t.regex(await idsIn('understated', withSize(10)), /too many bytes/);
+  t.regex(await idsIn('large', withSize(65 << 20)), /A.json is too large/);
 });
 
 test('a corrupt zip file never hangs or crashes the reader (seed 1)', async (t) => {
