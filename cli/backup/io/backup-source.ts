@@ -143,7 +143,7 @@ function s3Source(
       bodyHash: EMPTY_HASH,
       atMs: Date.now(),
     };
-    const { target: signedPath, headers } = signed(request, target.region, keys);
+    const { target: signedPath, headers } = await signed(request, target.region, keys);
     const secure = url.protocol === 'https:';
     const tls = ca === undefined ? {} : { ca };
     const { status, body } = await sendRequest({

@@ -300,7 +300,7 @@ export class S3Store implements BackupStore {
       bodyHash: body?.hash ?? EMPTY_HASH,
       atMs: clock.now(),
     };
-    const { target, headers } = signed(request, region, keys);
+    const { target, headers } = await signed(request, region, keys);
     const dial = { ...(await dialer.resolve(address)), serverName: addressOf(url).host };
     return await sendRequest({
       ...httpRoute(endpoint.protocol === 'https:', dial, credentials),

@@ -27,7 +27,7 @@ const KEYS = {
 };
 
 /** The example GET Bucket (List Objects) from "Examples: Signature Calculations" in the AWS documentation. */
-test('signed() produces the signature in the AWS example', (t) => {
+test('signed() produces the signature in the AWS example', async (t) => {
   const request = {
     service: 's3',
     method: 'GET',
@@ -37,7 +37,7 @@ test('signed() produces the signature in the AWS example', (t) => {
     bodyHash: EMPTY_HASH,
     atMs: Date.UTC(2013, 4, 24),
   };
-  const { target, headers } = signed(request, 'us-east-1', KEYS);
+  const { target, headers } = await signed(request, 'us-east-1', KEYS);
   t.is(target, '/?max-keys=2&prefix=J');
   t.regex(
     headers.authorization ?? '',
@@ -69,7 +69,7 @@ async function s3Server(t: ExecutionContext) {
     const time = String(request.headers['x-amz-date']);
     const md5 = createHash('md5').update(body).digest('base64');
     const { 'if-none-match': condition, range } = request.headers;
-    const expected = signed(
+    const expected = await signed(
       {
         service: 's3',
         method: request.method ?? '',

@@ -97,7 +97,7 @@ class LogStream {
       bodyHash: hash('sha256', body),
       atMs: clock.now(),
     };
-    const { headers } = signed(request, region, keys);
+    const { headers } = await signed(request, region, keys);
     const answer = await remote(url.href, { method: 'POST', headers, body });
     const { __type, rejectedLogEventsInfo: rejected } = answer.fields;
     if (rejected)
