@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Clock } from '../../shared/clock.ts';
 import { parseReference, type Reference } from '../../shared/docker/reference.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
@@ -13,10 +14,11 @@ import {
   parseConfig,
   parseManifest,
 } from './manifest.ts';
-import { RecentDocuments } from './recent-documents.ts';
 import { loginDomain } from './registry-names.ts';
 import type { FetchedManifest, ImageSource } from './source.ts';
 import type { FoundRepository, ImageProgress, Images, RegistryAuth } from './types.ts';
+
+const MAX_RECENT_BYTES = 4 << 20;
 
 type RegistriesDeps = Readonly<{
   store: ImageStore;
@@ -36,7 +38,11 @@ export class Registries {
   readonly #clock: Clock;
   readonly #options: RegistryOptions;
   readonly #platform: Platform;
-  readonly #recent = new RecentDocuments();
+  /** The verified manifests and configurations that lookups have downloaded, by digest. */
+  readonly #recent = new LRUCache<string, Buffer>({
+    maxSize: MAX_RECENT_BYTES,
+    sizeCalculation: ({ length }) => Math.max(1, length),
+  });
 
   constructor(deps: RegistriesDeps) {
     this.#store = deps.store;
@@ -185,7 +191,7 @@ export class Registries {
   }
 
   #keepManifest({ descriptor, bytes }: FetchedManifest): ReturnType<typeof parseManifest> {
-    this.#recent.add(descriptor.digest, bytes);
+    this.#recent.set(descriptor.digest, bytes);
     return parseManifest(bytes);
   }
 
@@ -195,7 +201,7 @@ export class Registries {
     signal: AbortSignal,
   ): Promise<ReturnType<typeof parseConfig>['image']> {
     const bytes = await repository.document(digest, signal);
-    this.#recent.add(digest, bytes);
+    this.#recent.set(digest, bytes);
     return parseConfig(bytes).image;
   }
 

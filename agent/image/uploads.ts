@@ -1,5 +1,6 @@
 import { CONFIG_FILE } from '../../shared/docker/api/service-images.ts';
 import { ShoalError } from '../../shared/errors.ts';
+import { lruCache } from '../../shared/lru-cache.ts';
 import type { DisposableImages } from './disposable.ts';
 import type { ImageNames } from './image-names.ts';
 import { storeArchive } from './io/archive.ts';
@@ -58,7 +59,7 @@ type Assembly = Readonly<{
 export class ImageUploads {
   readonly #deps: ImageUploadsDeps;
   /** Results of `verifiedBlob`, keyed by blob digest. */
-  readonly #verified = new Map<string, VerifiedLayer>();
+  readonly #verified = lruCache<VerifiedLayer>(MAX_CACHED_BLOBS);
 
   constructor(deps: ImageUploadsDeps) {
     this.#deps = deps;
@@ -202,9 +203,6 @@ export class ImageUploads {
     const layer =
       this.#verified.get(digest) ?? (await verifiedBlob(digest, this.#deps.store.content));
     if (layer !== undefined) this.#verified.set(digest, layer);
-    const [oldest] = this.#verified.keys();
-    if (this.#verified.size > MAX_CACHED_BLOBS && oldest !== undefined)
-      this.#verified.delete(oldest);
     return layer;
   }
 }

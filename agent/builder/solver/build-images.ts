@@ -1,3 +1,4 @@
+import type { LRUCache } from 'lru-cache';
 import { finishAll } from '../../../shared/async/finish-all.ts';
 import type { Clock } from '../../../shared/clock.ts';
 import {
@@ -28,7 +29,6 @@ import {
 import type { BuildEvent, BuildRequest } from '../types.ts';
 import { importedSteps } from './imported-steps.ts';
 import { baseImage } from './plan-request.ts';
-import type { RecentCache } from './recent-cache.ts';
 import { CACHE_CONFIG, sharedSteps } from './shared-cache.ts';
 import type { ImportedStep } from './types.ts';
 
@@ -38,7 +38,7 @@ type Deps = Readonly<{
   gate: ImageGate;
   content: ContentStore;
   /** Cache of image configurations, keyed by image id. */
-  configs: RecentCache<Buffer>;
+  configs: LRUCache<string, Buffer>;
   clock: Clock;
 }>;
 
@@ -182,7 +182,9 @@ export class BuildImages {
 
   async #read(id: string): Promise<object> {
     const { configs, content } = this.#deps;
-    return parseJson(await configs.get(id, () => content.document(id)), 'image configuration');
+    const bytes = configs.get(id) ?? (await content.document(id));
+    configs.set(id, bytes);
+    return parseJson(bytes, 'image configuration');
   }
 
   get(name: ImageName, signal: AbortSignal): Promise<Image> {

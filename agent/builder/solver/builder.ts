@@ -1,3 +1,4 @@
+import type { LRUCache } from 'lru-cache';
 import type { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock, Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
@@ -30,7 +31,6 @@ import type { CacheMounts } from './io/cache-mounts.ts';
 import type { RemoteSources } from './io/remote-files.ts';
 import type { StepRuntime } from './io/step-runtime.ts';
 import { planRequest } from './plan-request.ts';
-import type { RecentCache } from './recent-cache.ts';
 import { Solver } from './solver.ts';
 import { type Files, NO_FILES } from './types.ts';
 
@@ -41,7 +41,7 @@ export type EngineBuilderDeps = BuiltDeps &
     folders: CacheMounts;
     runtime: StepRuntime;
     mark: BuildMarker;
-    configs: RecentCache<Buffer>;
+    configs: LRUCache<string, Buffer>;
     remote: RemoteSources;
     /** Limits the number of concurrent steps across all builds. */
     limiter: Limiter;

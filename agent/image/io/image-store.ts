@@ -5,6 +5,7 @@ import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { DiffService } from '../../../shared/gen/containerd/diff.ts';
 import { ImageRecord, ImagesService } from '../../../shared/gen/containerd/images.ts';
 import { SnapshotsService } from '../../../shared/gen/containerd/snapshots.ts';
+import { lruCache } from '../../../shared/lru-cache.ts';
 import {
   isOutsideError,
   lostSnapshotDirectory,
@@ -66,7 +67,7 @@ export class ImageStore {
   readonly #client: ContainerdClient;
   readonly #platform: Platform;
   readonly #space: FreeSpace;
-  readonly #byTarget = new Map<string, ImageContent>();
+  readonly #byTarget = lruCache<ImageContent>(MAX_CACHED);
   /** The chain IDs whose layers `repair` has checked. */
   readonly #checked = new Set<string>();
   readonly #inProgress = new KeyedLock();
@@ -156,8 +157,6 @@ export class ImageStore {
     const content = await this.describeFor(target, this.#platform);
     if (content === undefined) return undefined;
     this.#byTarget.set(target.digest, content);
-    const [oldest] = this.#byTarget.keys();
-    if (this.#byTarget.size > MAX_CACHED && oldest !== undefined) this.#byTarget.delete(oldest);
     return content;
   }
 

@@ -1,5 +1,6 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
+import { lruCache } from '../../../shared/lru-cache.ts';
 import type { FoundImage } from '../found-image.ts';
 import { SingleFlight } from '../single-flight.ts';
 import type { Finder, PeerSignature } from './types.ts';
@@ -38,13 +39,11 @@ export type ImageFinderDeps = Readonly<{
  */
 export class ImageFinder implements Finder {
   readonly #deps: ImageFinderDeps;
-  readonly #known = new Map<string, Readonly<{ peers: readonly string[]; atMs: number }>>();
+  readonly #known = lruCache<Readonly<{ peers: readonly string[]; atMs: number }>>(MAX_CACHED);
   readonly #searches = new SingleFlight<readonly string[]>();
   readonly #signatures = new SingleFlight<readonly PeerSignature[]>();
-  readonly #signed = new Map<
-    string,
-    Readonly<{ signatures: readonly PeerSignature[]; atMs: number }>
-  >();
+  readonly #signed =
+    lruCache<Readonly<{ signatures: readonly PeerSignature[]; atMs: number }>>(MAX_CACHED);
   readonly #queue = new Limiter(1);
 
   constructor(deps: ImageFinderDeps) {
@@ -109,7 +108,7 @@ export class ImageFinder implements Finder {
         });
         const signatures = [...found.values()];
         const atMs = this.#deps.clock.monotonicMs();
-        remember(this.#signed, digest, { signatures, atMs });
+        this.#signed.set(digest, { signatures, atMs });
         return signatures;
       },
       signal,
@@ -125,18 +124,11 @@ export class ImageFinder implements Finder {
   }
 
   #remember(digest: string, peers: readonly string[]): void {
-    remember(this.#known, digest, { peers, atMs: this.#deps.clock.monotonicMs() });
+    this.#known.set(digest, { peers, atMs: this.#deps.clock.monotonicMs() });
   }
 }
 
 /** Caches a lookup result for an image digest, and evicts the oldest result if the cache is full. */
-function remember<T>(all: Map<string, T>, digest: string, value: T): void {
-  all.delete(digest);
-  all.set(digest, value);
-  const [oldest] = all.keys();
-  if (all.size > MAX_CACHED && oldest !== undefined) all.delete(oldest);
-}
-
 export function newest<T extends Pick<FoundImage, 'createdAt' | 'digest'>>(
   images: readonly T[],
 ): T | undefined {

@@ -1,4 +1,5 @@
 import { isShoalError } from '../../../shared/errors.ts';
+import { lruCache } from '../../../shared/lru-cache.ts';
 import type { FoundImage } from '../found-image.ts';
 import type { ContentStore } from '../io/content.ts';
 import { isIndexDocument, parseManifest } from '../manifest.ts';
@@ -15,7 +16,7 @@ export class HostImages implements SharedImages {
   readonly #transfers: Transfers;
   readonly named: (name: string) => Promise<FoundImage | undefined>;
   /** The digests that belong to each image, according to the manifests that were present at the last lookup. */
-  readonly #digestsByImage = new Map<string, ReadonlySet<string>>();
+  readonly #digestsByImage = lruCache<ReadonlySet<string>>(MAX_CACHED);
 
   constructor(
     content: Pick<ContentStore, 'sizeOf' | 'readFile' | 'document'>,
@@ -43,11 +44,7 @@ export class HostImages implements SharedImages {
     if (image === digest || this.#digestsByImage.get(image)?.has(digest)) return true;
     const parts = new Set<string>();
     await this.#collect(image, parts);
-    this.#digestsByImage.delete(image);
     this.#digestsByImage.set(image, parts);
-    const [oldest] = this.#digestsByImage.keys();
-    if (this.#digestsByImage.size > MAX_CACHED && oldest !== undefined)
-      this.#digestsByImage.delete(oldest);
     return parts.has(digest);
   }
 

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
+import { lruCache } from '../../../shared/lru-cache.ts';
 import type { MessageInfo } from './wire.ts';
 
 /** Maximum time that a response is cached. This limits how long a container can see an outdated DNS record. */
@@ -11,10 +12,10 @@ const MAX_ENTRY_BYTES = 4096;
 
 export type CachedMessage = Readonly<{ bytes: Uint8Array; facts: MessageInfo }>;
 
-/** Caches upstream responses for their TTL. When the cache is full, the oldest entry is evicted. */
+/** Caches upstream responses for their TTL. When the cache is full, the least recently used entry is evicted. */
 export class MessageCache {
   readonly #clock: Clock;
-  readonly #entries = new Map<string, CachedMessage & { storedMs: number; untilMs: number }>();
+  readonly #entries = lruCache<CachedMessage & { storedMs: number; untilMs: number }>(MAX_ENTRIES);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -40,10 +41,6 @@ export class MessageCache {
     const ttl = Math.min(facts.ttlSeconds ?? NEGATIVE_TTL_SECONDS, MAX_TTL_SECONDS);
     if (ttl <= 0) return;
     const storedMs = this.#clock.monotonicMs();
-    this.#entries.delete(key);
     this.#entries.set(key, { ...message, storedMs, untilMs: storedMs + ttl * 1000 });
-    if (this.#entries.size <= MAX_ENTRIES) return;
-    const [oldest] = this.#entries.keys();
-    if (oldest !== undefined) this.#entries.delete(oldest);
   }
 }

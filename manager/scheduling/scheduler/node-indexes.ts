@@ -1,8 +1,9 @@
+import type { LRUCache } from 'lru-cache';
+import { lruCache } from '../../../shared/lru-cache.ts';
 import type { Subject } from '../../../shared/model/service/constraint.ts';
 import { CandidateIndex } from './candidate-index.ts';
 import type { ClusterView } from './cluster-view.ts';
 import type { Filter, NodeInfo } from './filter.ts';
-import { LruCache } from './lru-cache.ts';
 import { type NodeRow, NodeTable } from './node-table.ts';
 import { type Refusal, RefusalTally } from './refusal.ts';
 import type { Order } from './spread.ts';
@@ -20,8 +21,8 @@ export class NodeIndexes {
   /** The total number of times that a node was evaluated. */
   evaluations = 0;
   readonly #cluster: ClusterView;
-  readonly #candidates = new LruCache<CandidateIndex>(MAX_INDEXES);
-  readonly #tallies = new LruCache<RefusalTally>(MAX_TALLIES);
+  readonly #candidates = lruCache<CandidateIndex>(MAX_INDEXES);
+  readonly #tallies = lruCache<RefusalTally>(MAX_TALLIES);
   /** The table is built on first use, because tasks with a preassigned node do not need it. */
   #builtTable: NodeTable | undefined;
 
@@ -60,10 +61,8 @@ export class NodeIndexes {
     order: Order,
   ): CandidateIndex {
     const statics = filters.filter(({ isStatic }) => isStatic);
-    const index = this.#candidates.getOrCreate(
-      `${order} ${JSON.stringify(subjects)} ${keyOf(statics)}`,
-      () => new CandidateIndex(statics, subjects, order),
-    );
+    const key = `${order} ${JSON.stringify(subjects)} ${keyOf(statics)}`;
+    const index = cached(this.#candidates, key, () => new CandidateIndex(statics, subjects, order));
     for (const row of this.#takeChanges(index)) index.update(row);
     return index;
   }
@@ -80,7 +79,7 @@ export class NodeIndexes {
   }
 
   forgetRefusals(): void {
-    this.#tallies.clear();
+    if (this.#tallies.size > 0) this.#tallies.clear();
   }
 
   get #table(): NodeTable {
@@ -91,7 +90,7 @@ export class NodeIndexes {
   #tally(filters: readonly Filter[]): RefusalTally {
     const tally = filters.some(({ isVolatile }) => isVolatile)
       ? new RefusalTally()
-      : this.#tallies.getOrCreate(keyOf(filters), () => new RefusalTally());
+      : cached(this.#tallies, keyOf(filters), () => new RefusalTally());
     for (const row of this.#takeChanges(tally)) tally.update(row, filters);
     return tally;
   }
@@ -103,6 +102,14 @@ export class NodeIndexes {
     this.evaluations += rows.length;
     return rows;
   }
+}
+
+function cached<V extends object>(cache: LRUCache<string, V>, key: string, create: () => V): V {
+  const known = cache.get(key);
+  if (known !== undefined) return known;
+  const created = create();
+  cache.set(key, created);
+  return created;
 }
 
 function keyOf(filters: readonly Filter[]): string {

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Meta } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { unpooled } from '../../../../shared/unpooled.ts';
 
@@ -15,8 +16,10 @@ const MAX_CACHED_BYTES = 4 * 1024 * 1024;
  */
 export class JsonCache<T extends Versioned> {
   readonly #render: (object: T) => unknown;
-  readonly #entries = new Map<string, Readonly<{ version: number; text: Buffer }>>();
-  #bytes = 0;
+  readonly #entries = new LRUCache<string, Readonly<{ version: number; text: Buffer }>>({
+    maxSize: MAX_CACHED_BYTES,
+    sizeCalculation: ({ text }) => text.length,
+  });
 
   constructor(render: (object: T) => unknown) {
     this.#render = render;
@@ -31,18 +34,7 @@ export class JsonCache<T extends Versioned> {
     const known = this.#entries.get(id);
     if (known?.version === version) return known.text;
     const text = unpooled(JSON.stringify(this.#render(object())));
-    this.#evict(id);
     this.#entries.set(id, { version, text });
-    this.#bytes += text.length;
-    for (const oldest of this.#entries.keys()) {
-      if (this.#bytes <= MAX_CACHED_BYTES) break;
-      this.#evict(oldest);
-    }
     return text;
-  }
-
-  #evict(id: string): void {
-    this.#bytes -= this.#entries.get(id)?.text.length ?? 0;
-    this.#entries.delete(id);
   }
 }

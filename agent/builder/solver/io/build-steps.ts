@@ -10,6 +10,7 @@ import { basename, join } from 'node:path';
 import { IgnoreRules, ignorePatterns } from '../../../../shared/docker/dockerignore.ts';
 import { isShoalError, ShoalError } from '../../../../shared/errors.ts';
 import { newHexId } from '../../../../shared/ids.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { unreachable } from '../../../../shared/unreachable.ts';
 import { readUserFiles, resolvePathIn } from '../../../containers/runtime/spec/io/user-files.ts';
@@ -22,7 +23,6 @@ import { importKey } from '../imported-steps.ts';
 import { type StepKey, stepKey } from '../keys.ts';
 import { hasWildcards, matchesName } from '../name-pattern.ts';
 import { ownerIds } from '../owner.ts';
-import { RecentCache } from '../recent-cache.ts';
 import { networkOf } from '../run-config.ts';
 import type { Steps } from '../solver.ts';
 import type { StepCache } from '../step-cache.ts';
@@ -77,7 +77,7 @@ const MAX_DIGESTS = 1_000;
 export class BuildSteps implements Steps {
   readonly #deps: BuildStepsDeps;
   /** Cached digests of COPY sources. */
-  readonly #digests = new RecentCache<string>(MAX_DIGESTS);
+  readonly #digests = lruCache<string>(MAX_DIGESTS);
 
   constructor(deps: BuildStepsDeps) {
     this.#deps = deps;
@@ -242,7 +242,10 @@ export class BuildSteps implements Steps {
         const id =
           from.kind === 'files' ? from.files.id : contextFiles(from.name, work.request).version;
         if (id === undefined) return digest();
-        return this.#digests.get(JSON.stringify([id, choice, owner]), digest);
+        const key = JSON.stringify([id, choice, owner]);
+        const found = this.#digests.get(key) ?? (await digest());
+        this.#digests.set(key, found);
+        return found;
       }
       case 'git':
       case 'url':

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { StoppedRoots } from '../../../containers/runtime/mounts/io/container-root.ts';
@@ -20,7 +21,6 @@ import type { ImageGate } from '../../../image/trust/types.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
 import { EngineBuilder } from '../builder.ts';
 import type { BuiltIndexDeps } from '../built-index.ts';
-import { RecentCache } from '../recent-cache.ts';
 import { StepCache } from '../step-cache.ts';
 import { BuildMarker } from './build-marker.ts';
 import { BuildSteps } from './build-steps.ts';
@@ -105,7 +105,7 @@ export function openBuilder(options: BuilderOptions): EngineBuilder {
     cache,
     folders: directories,
     content,
-    configs: new RecentCache(MAX_CONFIGS),
+    configs: lruCache(MAX_CONFIGS),
     platform: { os: 'linux', architecture: toOci(hostArchitecture()) },
     limiter: new Limiter(STEPS_PER_CORE * availableParallelism()),
     diskFreeBytes: () => space.of(stateDir).freeBytes,

@@ -5,6 +5,7 @@ import { basename, join } from 'node:path';
 import { unescape as decoded } from 'node:querystring';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { writeStreamToFile } from '../../../../shared/io/write-stream.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import type { ContainerdImages } from '../../../image/images.ts';
 import type { DownloadedUrl, UrlVersion } from '../../../image/types.ts';
@@ -43,7 +44,7 @@ export class RemoteSources {
   readonly #proxies: ProxySettings;
   readonly #found = new WeakMap<object, Map<string, Promise<Found>>>();
   /** The last known version and digest of each URL, with the most recently used entry last. */
-  readonly #versions = new Map<string, Readonly<{ version: UrlVersion; digest: string }>>();
+  readonly #versions = lruCache<Readonly<{ version: UrlVersion; digest: string }>>(MAX_CACHED_URLS);
 
   /** `directory` is an on-disk directory for fetched files. Nothing else may use it. */
   constructor(directory: string, downloads: Downloads, proxies: ProxySettings) {
@@ -154,19 +155,11 @@ export class RemoteSources {
         ? (this.#versions.get(url)?.digest ?? '')
         : await store(found, join(directory, pattern), signal);
     if (checksum !== '' && checksum !== digest) throw mismatch(url, checksum, digest);
-    this.#remember(url, found?.version ?? version, digest);
+    this.#versions.set(url, { version: found?.version ?? version, digest });
     const named = `${pattern} ${digest}`;
     return found === undefined
       ? { digest: named }
       : { digest: named, files: { folder: directory, pattern } };
-  }
-
-  #remember(url: string, version: UrlVersion, digest: string): void {
-    this.#versions.delete(url);
-    this.#versions.set(url, { version, digest });
-    const [oldest] = this.#versions.keys();
-    if (this.#versions.size > MAX_CACHED_URLS && oldest !== undefined)
-      this.#versions.delete(oldest);
   }
 }
 

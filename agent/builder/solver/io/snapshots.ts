@@ -4,6 +4,7 @@ import { isShoalError } from '../../../../shared/errors.ts';
 import { LeasesService } from '../../../../shared/gen/containerd/leases.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
 import type { Mount } from '../../../../shared/gen/containerd/types.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { layerDirectories, syncLayer } from '../../../host/containerd/io/snapshot-files.ts';
 
@@ -30,7 +31,7 @@ export class BuildSnapshots {
   readonly snapshotter: string;
   readonly lease = LEASE;
   readonly #client: ContainerdClient;
-  readonly #cachedDirectories = new Map<string, readonly string[]>();
+  readonly #cachedDirectories = lruCache<readonly string[]>(MAX_CACHED);
   #ready: Promise<void> | undefined;
 
   constructor(client: ContainerdClient, snapshotter: string) {
@@ -81,7 +82,7 @@ export class BuildSnapshots {
     const request = { snapshotter, name, key: draft.key, labels: {} };
     try {
       await this.#client.call(SnapshotsService.commit, request, { lease: LEASE });
-      this.#cacheDirectories(name, draft.folders);
+      this.#cachedDirectories.set(name, draft.folders);
     } catch (error) {
       await this.#discard(draft.key);
       if (!isShoalError(error, 'already-exists')) throw error;
@@ -167,7 +168,7 @@ export class BuildSnapshots {
     const directories = layerDirectories(mounts);
     // Do not cache the directories of an image's snapshot, because the snapshot can be removed and recreated in
     // different directories.
-    if (!isChain(name)) this.#cacheDirectories(name, directories);
+    if (!isChain(name)) this.#cachedDirectories.set(name, directories);
     return directories;
   }
 
@@ -204,13 +205,6 @@ export class BuildSnapshots {
     } catch (error) {
       if (!isShoalError(error, 'not-found')) throw error;
     }
-  }
-
-  #cacheDirectories(name: string, directories: readonly string[]): void {
-    this.#cachedDirectories.set(name, directories);
-    const [oldest] = this.#cachedDirectories.keys();
-    if (this.#cachedDirectories.size > MAX_CACHED && oldest !== undefined)
-      this.#cachedDirectories.delete(oldest);
   }
 
   #ensureLease(): Promise<void> {

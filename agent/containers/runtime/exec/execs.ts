@@ -1,5 +1,6 @@
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
@@ -44,7 +45,7 @@ type Run = Readonly<{ pid: number; process: OciProcess; shim: ShimEndpoint }>;
 export class Execs {
   readonly #deps: ExecDeps;
   /** Cached init process details and shim endpoints of running containers, by container ID. */
-  readonly #runs = new Map<string, Run>();
+  readonly #runs = lruCache<Run>(MAX_CACHED);
 
   constructor(parts: ExecDeps) {
     this.#deps = parts;
@@ -95,10 +96,7 @@ export class Execs {
     if (existing?.pid === pid) return existing;
     const { store } = this.#deps;
     const run = { pid, process: await store.firstProcess(id), shim: store.shimOf(id) };
-    this.#runs.delete(id);
     this.#runs.set(id, run);
-    const [oldest] = this.#runs.keys();
-    if (this.#runs.size > MAX_CACHED && oldest !== undefined) this.#runs.delete(oldest);
     return run;
   }
 

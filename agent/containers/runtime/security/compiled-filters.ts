@@ -1,3 +1,4 @@
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { OciSpec } from '../spec/oci.ts';
 import { compileSeccomp } from './seccomp-bpf.ts';
 import { BY_ARCHITECTURE } from './seccomp-table.ts';
@@ -12,7 +13,8 @@ const MAX_CACHED = 32;
  */
 export class CompiledFilters {
   readonly #native: string;
-  readonly #byProfile = new Map<string, string | undefined>();
+  /** An empty string stands for a profile that cannot be compiled. */
+  readonly #byProfile = lruCache<string>(MAX_CACHED);
 
   /** `architecture` is Node's name of the host's architecture. */
   constructor(architecture: string) {
@@ -25,13 +27,11 @@ export class CompiledFilters {
     if (seccomp === undefined) return spec;
     const key = JSON.stringify(seccomp);
     if (!this.#byProfile.has(key)) {
-      const [oldest = ''] = this.#byProfile.keys();
-      if (this.#byProfile.size >= MAX_CACHED) this.#byProfile.delete(oldest);
       const program = compileSeccomp(seccomp, this.#native);
-      this.#byProfile.set(key, program && Buffer.from(program).toString('base64'));
+      this.#byProfile.set(key, Buffer.from(program ?? []).toString('base64'));
     }
     const filter = this.#byProfile.get(key);
-    if (filter === undefined) return spec;
+    if (!filter) return spec;
     return { ...spec, annotations: { ...spec.annotations, [ANNOTATION]: filter } };
   }
 }

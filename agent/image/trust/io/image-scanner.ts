@@ -2,6 +2,7 @@ import { stat } from 'node:fs/promises';
 import { Worker } from 'node:worker_threads';
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import { requireResponding } from '../../../../shared/io/user-paths.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { SbomJson } from '../../../../shared/scan/scan.ts';
 import { SingleFlight } from '../../single-flight.ts';
 import type { ScanPolicy } from '../policy.ts';
@@ -24,7 +25,7 @@ const MAX_LISTED = 3;
 /** Scans images for known vulnerabilities before they run, once for each image and version of the database. */
 export class ImageScanner {
   readonly #packages: (candidate: Candidate, signal: AbortSignal) => Promise<SbomJson>;
-  readonly #results = new Map<string, string>();
+  readonly #results = lruCache<string>(MAX_CACHED);
   readonly #running = new SingleFlight<string>();
   /** Runs one scan at a time, because each can use a hundred megabytes of memory. */
   readonly #queue = new Limiter(1);
@@ -41,10 +42,7 @@ export class ImageScanner {
     const reason =
       this.#results.get(key) ??
       (await this.#running.run(key, (shared) => this.#scan(candidate, policy, shared), signal));
-    this.#results.delete(key);
     this.#results.set(key, reason);
-    const [oldest] = this.#results.keys();
-    if (this.#results.size > MAX_CACHED && oldest !== undefined) this.#results.delete(oldest);
     if (reason !== '') throw new Error(`${candidate.name} ${reason}`);
   }
 

@@ -2,6 +2,7 @@ import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import type { Clock } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 
 const TTL_MS = 10_000;
 /** Maximum concurrent lookups. Each occupies one of the four libuv threads, which file I/O also needs. */
@@ -17,7 +18,7 @@ type Entry = { address: string; expiresMs: number };
  */
 export class DnsCache {
   readonly #clock: Clock;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = lruCache<Entry>(MAX_NAMES);
   readonly #pending = new Map<string, Promise<string>>();
   #freeSlots = MAX_CONCURRENT_LOOKUPS;
   readonly #waiting: (() => void)[] = [];
@@ -64,9 +65,6 @@ export class DnsCache {
   }
 
   #store(host: string, address: string): void {
-    const [oldest] = this.#entries.keys();
-    if (this.#entries.size >= MAX_NAMES && oldest !== undefined) this.#entries.delete(oldest);
-    this.#entries.delete(host);
     this.#entries.set(host, { address, expiresMs: this.#clock.monotonicMs() + TTL_MS });
   }
 }

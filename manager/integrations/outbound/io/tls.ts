@@ -8,11 +8,12 @@ import {
   type SecureContext,
 } from 'node:tls';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { lruCache } from '../../../../shared/lru-cache.ts';
 import type { Credentials } from '../credentials.ts';
 
 /** Size of the context cache. A context holds all parsed roots, and a cluster uses only a few distinct ones. */
 const MAX_CONTEXTS = 16;
-const contexts = new Map<string, SecureContext>();
+const contexts = lruCache<SecureContext>(MAX_CONTEXTS);
 
 export type TlsOptions = Readonly<{
   secureContext: SecureContext;
@@ -47,8 +48,6 @@ function cachedContext(ca: string): SecureContext {
   const cached = contexts.get(ca);
   if (cached !== undefined) return cached;
   const context = createSecureContext({ ca: rootsOf(ca) });
-  const [oldest] = contexts.keys();
-  if (contexts.size >= MAX_CONTEXTS && oldest !== undefined) contexts.delete(oldest);
   contexts.set(ca, context);
   return context;
 }

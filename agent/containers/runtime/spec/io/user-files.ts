@@ -4,6 +4,7 @@ import { isShoalError } from '../../../../../shared/errors.ts';
 import { SnapshotsService } from '../../../../../shared/gen/containerd/snapshots.ts';
 import { loadAddon } from '../../../../../shared/io/addon.ts';
 import { hangableMounts, hangableMountsIn } from '../../../../../shared/io/file-systems.ts';
+import { lruCache } from '../../../../../shared/lru-cache.ts';
 import type { ContainerdClient } from '../../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../../host/containerd/io/snapshot-files.ts';
 import type { FileTool } from '../../../../host/file-tool/io/file-tool.ts';
@@ -20,7 +21,7 @@ const MAX_LINKS = 16;
 export class ImageUserFiles {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
-  readonly #byChain = new Map<string, Promise<UserFiles>>();
+  readonly #byChain = lruCache<Promise<UserFiles>>(MAX_CACHED);
 
   constructor(client: ContainerdClient, snapshotter: string) {
     this.#client = client;
@@ -34,8 +35,6 @@ export class ImageUserFiles {
     const read = this.#read(chainId);
     this.#byChain.set(chainId, read);
     read.catch(() => this.#byChain.delete(chainId));
-    const [oldest] = this.#byChain.keys();
-    if (this.#byChain.size > MAX_CACHED && oldest !== undefined) this.#byChain.delete(oldest);
     return read;
   }
 
