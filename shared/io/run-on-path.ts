@@ -4,6 +4,7 @@
 
 import { once } from 'node:events';
 import { Limiter } from '../async/limiter.ts';
+import { settleWithin } from '../async/settle-within.ts';
 import { within } from '../async/within.ts';
 import { ShoalError } from '../errors.ts';
 import { hangableMountOf } from './file-systems.ts';
@@ -16,7 +17,6 @@ import {
   runProgram,
   startProcess,
 } from './run-program.ts';
-import { settleWithin } from './settle-within.ts';
 import { systemClock } from './system.ts';
 
 export type PathOptions = Pick<ProgramOptions, 'timeoutMs' | 'signal' | 'killsGroup'>;
@@ -67,7 +67,8 @@ export async function runOnPath(
   const call = queued.get(key) ?? enqueue(key, pool, run);
   call.callers += 1;
   try {
-    return await withDeadline(call.result, path, timeoutMs, signal);
+    const unresponsive = () => new UnresponsivePathError(path, timeoutMs);
+    return await settleWithin(systemClock, timeoutMs, call.result, unresponsive, signal);
   } finally {
     call.callers -= 1;
     if (call.callers === 0) {
@@ -101,7 +102,8 @@ export async function* streamOnPath(
   args: readonly string[],
   { input, stallMs, signal }: StreamOptions,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const step = <T>(work: Promise<T>) => withDeadline(work, path, stallMs, signal);
+  const stalled = () => new UnresponsivePathError(path, stallMs);
+  const step = <T>(work: Promise<T>) => settleWithin(systemClock, stallMs, work, stalled, signal);
   const mount = hangableMountOf(path);
   const finished = new AbortController();
   const gone = Promise.withResolvers<void>();
@@ -196,13 +198,4 @@ async function withLimit(
   } finally {
     if (!limiter.busy && limiters.get(key) === limiter) limiters.delete(key);
   }
-}
-
-function withDeadline<T>(
-  work: Promise<T>,
-  path: string,
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<T> {
-  return settleWithin(work, timeoutMs, () => new UnresponsivePathError(path, timeoutMs), signal);
 }

@@ -11,10 +11,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { hostname } from 'node:os';
+import { settleWithin } from '../../async/settle-within.ts';
 import { within } from '../../async/within.ts';
 import { ShoalError } from '../../errors.ts';
 import { abandon, type ChildProcess, EXIT_GRACE_MS, startProcess } from '../../io/run-program.ts';
-import { settleWithin } from '../../io/settle-within.ts';
 import { systemClock } from '../../io/system.ts';
 import type { ResticAccess } from '../restic-access.ts';
 import { ResticError } from '../restic-output.ts';
@@ -73,7 +73,7 @@ export async function* runRestic(call: ResticCall): AsyncGenerator<Uint8Array, v
       return new ResticError(`${log.slice(-MAX_STDERR_CHARS)}\n${stderr}`, access.secrets, summary);
     };
     const stalled = () => failure(`no progress for ${stallMs / 1000} s`);
-    const step = <T>(work: Promise<T>) => settleWithin(work, stallMs, stalled, signal);
+    const step = <T>(work: Promise<T>) => settleWithin(systemClock, stallMs, work, stalled, signal);
     // Listen before restic can exit, because Node then discards the output that has no reader.
     const output = child.stdout.on('readable', () => undefined)[Symbol.asyncIterator]();
     // restic can exit before it has read all input. Report its error, not the broken pipe.

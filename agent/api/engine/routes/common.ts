@@ -1,3 +1,4 @@
+import { settleWithin } from '../../../../shared/async/settle-within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { type Call, HttpError } from '../../http/http.ts';
 
@@ -25,19 +26,14 @@ export async function withDeadline<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const controller = new AbortController();
-  const timer = clock.after(limitMs, () =>
-    controller.abort(new Error(`no response within ${limitMs / 1000} s`)),
-  );
-  const limited = AbortSignal.any([signal, controller.signal]);
+  const timeoutError = () => {
+    controller.abort(new Error(`no response within ${limitMs / 1000} s`));
+    return controller.signal.reason;
+  };
   try {
-    return await new Promise<T>((resolve, reject) => {
-      // Reject immediately, because `work` may be slow to react to the signal.
-      limited.addEventListener('abort', () => reject(limited.reason), { once: true });
-      if (limited.aborted) reject(limited.reason);
-      work(limited).then(resolve, reject);
-    });
+    const working = work(AbortSignal.any([signal, controller.signal]));
+    return await settleWithin(clock, limitMs, working, timeoutError, signal);
   } finally {
-    timer.cancel();
     // Abort so that a longer-lived `signal` does not retain the listeners of the derived signal.
     controller.abort();
   }

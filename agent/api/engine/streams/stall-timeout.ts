@@ -1,3 +1,4 @@
+import { settleWithin } from '../../../../shared/async/settle-within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import { HttpError } from '../../http/http.ts';
 
@@ -23,17 +24,17 @@ export async function* withStallTimeout(
   let isStalled = false;
   let leftMs = withinMs;
   let bytes = 0;
+  const stalled = () => {
+    isStalled = true;
+    return new HttpError(
+      408,
+      `the request body stalled: received only ${bytes} bytes in ${withinMs} ms`,
+    );
+  };
   try {
     for (;;) {
       const startMs = clock.monotonicMs();
-      const next = await withTimeout(chunks.next(), leftMs, clock);
-      if (next === undefined) {
-        isStalled = true;
-        throw new HttpError(
-          408,
-          `the request body stalled: received only ${bytes} bytes in ${withinMs} ms`,
-        );
-      }
+      const next = await settleWithin(clock, Math.max(0, leftMs), chunks.next(), stalled);
       if (next.done) return;
       leftMs -= clock.monotonicMs() - startMs;
       bytes += next.value.length;
@@ -47,16 +48,4 @@ export async function* withStallTimeout(
     // An iterator cannot be closed while its next() call is pending.
     if (!isStalled) await chunks.return?.();
   }
-}
-
-/** Returns the promise's result, or undefined on timeout. */
-function withTimeout<T>(
-  promise: Promise<T>,
-  limitMs: number,
-  clock: Clock,
-): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const timer = clock.after(Math.max(0, limitMs), () => resolve(undefined));
-    promise.then(resolve, reject).finally(() => timer.cancel());
-  });
 }

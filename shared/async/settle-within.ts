@@ -1,18 +1,21 @@
+import type { Clock } from '../clock.ts';
+
 /** Waits for `work`, and rejects with `timeoutError()` after the timeout or with the signal's reason. `work` continues. */
 export function settleWithin<T>(
-  work: Promise<T>,
+  clock: Clock,
   timeoutMs: number,
+  work: Promise<T>,
   timeoutError: () => Error,
-  signal: AbortSignal | undefined,
+  signal?: AbortSignal,
 ): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const onAbort = () => reject(signal?.reason);
-  const timer = setTimeout(() => reject(timeoutError()), timeoutMs);
+  const timer = clock.after(timeoutMs, () => reject(timeoutError()));
   if (signal?.aborted) onAbort();
   signal?.addEventListener('abort', onAbort, { once: true });
   work.then(resolve, reject);
   return promise.finally(() => {
-    clearTimeout(timer);
+    timer.cancel();
     signal?.removeEventListener('abort', onAbort);
   });
 }
