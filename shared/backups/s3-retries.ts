@@ -1,3 +1,4 @@
+import { doubledMs } from '../async/backoff.ts';
 import { type Clock, sleep } from '../clock.ts';
 import { ShoalError } from '../errors.ts';
 import { elementsOf, errorText, type S3Response } from './s3-responses.ts';
@@ -16,8 +17,7 @@ export class S3ResponseError extends ShoalError {
 type Bytes = AsyncIterable<Uint8Array>;
 
 const MAX_ATTEMPTS = 5;
-/** The delay doubles after each attempt. */
-const FIRST_DELAY_MS = 500;
+const DELAYS = { firstMs: 500, lastMs: 4_000 };
 /** Some compatible stores use 408 and 429 where Amazon S3 uses the error codes below. */
 const TRANSIENT_STATUSES = [408, 429, 500, 502, 503, 504];
 /** These codes can come with a status of 4xx, or with the status 200 of CompleteMultipartUpload. */
@@ -108,7 +108,7 @@ async function waitOrThrow(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   if (attempt === MAX_ATTEMPTS || !isTransient(error)) throw error;
-  await sleep(clock, FIRST_DELAY_MS * 2 ** (attempt - 1), signal);
+  await sleep(clock, doubledMs(attempt, DELAYS), signal);
 }
 
 function isTransient(error: unknown): boolean {

@@ -1,3 +1,4 @@
+import { sameValue } from '../model/equal.ts';
 import {
   bitString,
   boolean,
@@ -205,7 +206,7 @@ export function parseRequest(bytes: Uint8Array): ParsedRequest {
   if (outer?.tag !== TAG.sequence || rest.length > 0) throw notARequest();
   const [body, algorithm, signature] = readDer(outer.content);
   if (body?.tag !== TAG.sequence || signature?.tag !== TAG.bitString) throw notARequest();
-  if (algorithm === undefined || !sameBytes(algorithm.raw, SIGNATURE_ALGORITHM)) {
+  if (algorithm === undefined || !sameValue(algorithm.raw, SIGNATURE_ALGORITHM)) {
     throw new RangeError('the certificate request is not signed with ECDSA and SHA-256');
   }
   const publicKey = readDer(body.content)[2];
@@ -243,7 +244,7 @@ export function renewalIdentityOf(
   const oid = objectId(OID.authorityKeyId);
   const parts = childrenOf(extensions)
     .map(childrenOf)
-    .find(([id]) => id !== undefined && sameBytes(id.raw, oid));
+    .find(([id]) => id !== undefined && sameValue(id.raw, oid));
   const [value] = childrenOf(parts?.at(-1));
   const keyId = childrenOf(value).find(({ tag }) => tag === contextTag(0, false));
   const serial = fields[SERIAL_FIELD];
@@ -253,7 +254,7 @@ export function renewalIdentityOf(
 /** Reports whether a private key in PKCS #8 format is an RSA key. Its algorithm follows two headers and the version. */
 export function isRsaKey(key: Uint8Array): boolean {
   const oid = objectId(OID.rsaEncryption);
-  return sameBytes(key.subarray(RSA_ALGORITHM_OFFSET, RSA_ALGORITHM_OFFSET + oid.length), oid);
+  return sameValue(key.subarray(RSA_ALGORITHM_OFFSET, RSA_ALGORITHM_OFFSET + oid.length), oid);
 }
 
 function childrenOf(node: DerNode | undefined): DerNode[] {
@@ -272,8 +273,4 @@ function bodyField(certificate: Uint8Array, position: number): Uint8Array {
 
 function notARequest(): RangeError {
   return new RangeError('cannot parse certificate request');
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, i) => byte === b[i]);
 }

@@ -2,6 +2,7 @@ import { h } from 'preact';
 import { accountTexts } from '../../shared/dashboard/account-text.ts';
 import { sortedTasks, type TaskRow } from '../../shared/dashboard/tasks.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
 import { remainingOn } from '../drain.ts';
 import { activate, drain } from '../io/actions.ts';
 import { nodeNotice } from '../maintenance.ts';
@@ -10,7 +11,7 @@ import { canUseHosts, changeDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { DiskGauge, Disks, useDisks } from './disks.ts';
 import { List } from './list.ts';
-import { ActionButton, bytes, Gauge, type ViewContext } from './parts.ts';
+import { ActionButton, Gauge, type ViewContext } from './parts.ts';
 import { drawTask } from './rows.ts';
 import { UsageHistory } from './usage-history.ts';
 import { usePolled } from './use-polled.ts';
@@ -49,7 +50,7 @@ export function Node({ node, shared, tab, show, close }: Props) {
       role,
       address,
       state,
-      node.cpus > 0 ? `${node.cpus} cores, ${bytes(node.memoryBytes)}` : '',
+      node.cpus > 0 ? `${node.cpus} cores, ${formatBinarySize(node.memoryBytes, ' ')}` : '',
       version === '' ? '' : `version ${version}`,
       ...labels,
     ],

@@ -1,11 +1,12 @@
 import { h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
+import { formatBinarySize } from '../../shared/docker/size.ts';
 import type { EventRow } from '../events.ts';
 import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
 import { List } from './list.ts';
 import { NodeList } from './node-list.ts';
-import { bytes, Panel, type ViewContext } from './parts.ts';
+import { Panel, type ViewContext } from './parts.ts';
 import { Operations, Problems } from './problems.ts';
 import { drawEvent, drawService, serviceTexts } from './rows.ts';
 import { Scaling } from './scaling.ts';
@@ -114,7 +115,11 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
       note: problems === undefined ? 'unknown' : failing > 0 ? 'listed first' : 'none',
     }),
     h(Tile, { label: `CPU ${cpus.basis}`, ...cpus, note: `of ${Math.round(cpus.all)} cores` }),
-    h(Tile, { label: `Memory ${memory.basis}`, ...memory, note: `of ${bytes(memory.all)}` }),
+    h(Tile, {
+      label: `Memory ${memory.basis}`,
+      ...memory,
+      note: `of ${formatBinarySize(memory.all, ' ')}`,
+    }),
   );
 }
 

@@ -133,13 +133,6 @@ export function Links({ addresses }: Readonly<{ addresses: readonly Address[] }>
   ]);
 }
 
-export function bytes(count: number): string {
-  const gibibytes = count / 2 ** 30;
-  return gibibytes >= 1
-    ? `${gibibytes.toLocaleString('en', { maximumFractionDigits: gibibytes < 10 ? 1 : 0 })} GiB`
-    : `${Math.round(count / 2 ** 20)} MiB`;
-}
-
 /** A button that is disabled if `deniedReason` is set, and then shows the reason as a tooltip. */
 export function ActionButton({
   label,

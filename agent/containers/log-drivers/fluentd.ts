@@ -1,5 +1,5 @@
 import { logTimeMs } from '../runtime/streams/logs.ts';
-import { bytesOf, concatBytes, decodeUtf8, type Encoder, STDERR } from './encoder.ts';
+import { bytesOf, decodeUtf8, type Encoder, STDERR } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
 /** Length of a chunk id, which is 16 bytes encoded as base64. */
@@ -37,9 +37,9 @@ export function fluentdEncoder(
     const log = [packText(bytesOf('log')), packText(line.data)];
     const head = packMap(pairs.length / 2 + 1);
     const message = [tag, time, head, ...pairs, ...log];
-    if (newChunk === undefined) return [concatBytes(Uint8Array.of(0x93), ...message)];
+    if (newChunk === undefined) return [Buffer.concat([Uint8Array.of(0x93), ...message])];
     const option = [packMap(1), packText(bytesOf('chunk')), packText(bytesOf(newChunk()))];
-    return [concatBytes(Uint8Array.of(0x94), ...message, ...option)];
+    return [Buffer.concat([Uint8Array.of(0x94), ...message, ...option])];
   };
 }
 
@@ -51,9 +51,10 @@ export function chunkOf(packet: Uint8Array): string {
 /** Encodes bytes as a MessagePack string, without validating that they are UTF-8. */
 function packText(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
-  if (length < 32) return concatBytes(Uint8Array.of(0xa0 | length), bytes);
-  if (length < 2 ** 16) return concatBytes(Uint8Array.of(0xda, length >> 8, length & 0xff), bytes);
-  return concatBytes(Uint8Array.of(0xdb, ...big(length)), bytes);
+  if (length < 32) return Buffer.concat([Uint8Array.of(0xa0 | length), bytes]);
+  if (length < 2 ** 16)
+    return Buffer.concat([Uint8Array.of(0xda, length >> 8, length & 0xff), bytes]);
+  return Buffer.concat([Uint8Array.of(0xdb, ...big(length)), bytes]);
 }
 
 function packMap(size: number): Uint8Array {

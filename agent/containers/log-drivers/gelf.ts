@@ -1,6 +1,6 @@
 import type { Random } from '../../../shared/random.ts';
 import { logTimeMs } from '../runtime/streams/logs.ts';
-import { bytesOf, concatBytes, decodeUtf8, type Encoder, severityOf } from './encoder.ts';
+import { bytesOf, decodeUtf8, type Encoder, severityOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
 /** Maximum payload of one chunk, chosen to avoid IP fragmentation. Docker uses the same size. */
@@ -44,7 +44,7 @@ export function gelfEncoder(origin: Origin, { transport, compress, random }: Gel
     const message = bytesOf(
       JSON.stringify({ ...common, short_message, timestamp, level: severityOf(line) }),
     );
-    if (transport === 'tcp') return [concatBytes(message, END)];
+    if (transport === 'tcp') return [Buffer.concat([message, END])];
     return chunksOf(compress(message), random);
   };
 }
@@ -56,6 +56,6 @@ function chunksOf(message: Uint8Array, random: Random): Uint8Array[] {
   const id = Uint8Array.from({ length: 8 }, () => Math.floor(random.next() * 256));
   return Array.from({ length: count }, (_, index) => {
     const part = message.subarray(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES);
-    return concatBytes(Uint8Array.of(0x1e, 0x0f), id, Uint8Array.of(index, count), part);
+    return Buffer.concat([Uint8Array.of(0x1e, 0x0f), id, Uint8Array.of(index, count), part]);
   });
 }

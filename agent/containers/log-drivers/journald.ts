@@ -1,4 +1,4 @@
-import { bytesOf, concatBytes, type Encoder, severityOf } from './encoder.ts';
+import { bytesOf, type Encoder, severityOf } from './encoder.ts';
 import type { LogMessage } from './line-parts.ts';
 import type { Origin } from './origin.ts';
 
@@ -20,18 +20,18 @@ export function journaldEncoder(origin: Origin): Encoder {
     IMAGE_NAME: origin.image,
     SYSLOG_IDENTIFIER: origin.tag,
   };
-  const common = concatBytes(
+  const common = Buffer.concat([
     ...Object.entries(fields).map(([key, value]) => field(key, bytesOf(value))),
-  );
+  ]);
   return (line) => {
     return [
-      concatBytes(
+      Buffer.concat([
         common,
         field('PRIORITY', bytesOf(String(severityOf(line)))),
         field('SYSLOG_TIMESTAMP', bytesOf(line.at)),
         ...partialFields(line),
         field('MESSAGE', line.data),
-      ),
+      ]),
     ];
   };
 }
@@ -49,10 +49,10 @@ function partialFields({ part }: LogMessage): Uint8Array[] {
 /** Encodes one field. A value that contains a newline is prefixed with its length. */
 function field(name: string, value: Uint8Array): Uint8Array {
   if (!value.includes(NEWLINE))
-    return concatBytes(bytesOf(`${name}=`), value, Uint8Array.of(NEWLINE));
+    return Buffer.concat([bytesOf(`${name}=`), value, Uint8Array.of(NEWLINE)]);
   const length = new Uint8Array(8);
   new DataView(length.buffer).setUint32(0, value.length, true);
-  return concatBytes(bytesOf(`${name}\n`), length, value, Uint8Array.of(NEWLINE));
+  return Buffer.concat([bytesOf(`${name}\n`), length, value, Uint8Array.of(NEWLINE)]);
 }
 
 /**

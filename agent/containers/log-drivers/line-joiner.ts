@@ -1,5 +1,4 @@
 import type { LogLine } from '../runtime/types.ts';
-import { concatBytes } from './encoder.ts';
 
 /** Reports for each line whether it starts a new event. */
 export type EventStarts = (lines: readonly LogLine[]) => readonly boolean[];
@@ -35,7 +34,7 @@ export class LineJoiner {
         ? last.stream === line.stream
         : starts?.[index] === false;
       const data =
-        starts === undefined || line.partial ? line.data : concatBytes(line.data, NEWLINE);
+        starts === undefined || line.partial ? line.data : Buffer.concat([line.data, NEWLINE]);
       if (!isContinuation || this.#bufferedBytes + data.length > this.#maxBytes)
         events.push(...this.flush());
       this.#buffered.push({ ...line, data });

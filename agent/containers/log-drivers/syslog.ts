@@ -1,5 +1,5 @@
 import { syslogFacility } from '../../../shared/model/logging/log-options.ts';
-import { bytesOf, concatBytes, type Encoder, severityOf } from './encoder.ts';
+import { bytesOf, type Encoder, severityOf } from './encoder.ts';
 import type { Origin } from './origin.ts';
 
 export type SyslogOptions = Readonly<{
@@ -21,10 +21,13 @@ export function syslogEncoder(origin: Origin, options: SyslogOptions): Encoder {
     // Docker sends neither empty lines nor the empty last part of a long line.
     if (line.data.length === 0) return [];
     const priority = facility * 8 + severityOf(line);
-    const message = concatBytes(bytesOf(headOf(format, origin, priority, line.at, pid)), line.data);
+    const message = Buffer.concat([
+      bytesOf(headOf(format, origin, priority, line.at, pid)),
+      line.data,
+    ]);
     if (framing === 'packet') return [message];
-    if (framing === 'line') return [concatBytes(message, NEWLINE)];
-    return [concatBytes(bytesOf(`${message.length + 1} `), message, NEWLINE)];
+    if (framing === 'line') return [Buffer.concat([message, NEWLINE])];
+    return [Buffer.concat([bytesOf(`${message.length + 1} `), message, NEWLINE])];
   };
 }
 

@@ -6,7 +6,7 @@ export async function splitOnNul(
   for (;;) {
     const { done, value } = await source.next();
     if (done) throw new TypeError('cannot parse output of the shoal-files helper: unexpected EOF');
-    held = held.length === 0 ? Uint8Array.from(value) : concatBytes(held, value);
+    held = held.length === 0 ? Uint8Array.from(value) : Buffer.concat([held, value]);
     const zero = held.indexOf(0);
     if (zero < 0) continue;
     const rest = (async function* () {
@@ -19,11 +19,4 @@ export async function splitOnNul(
     })();
     return { head: new TextDecoder().decode(held.subarray(0, zero)), rest };
   }
-}
-
-function concatBytes(a: Uint8Array, b: Uint8Array): Uint8Array<ArrayBuffer> {
-  const all = new Uint8Array(a.length + b.length);
-  all.set(a);
-  all.set(b, a.length);
-  return all;
 }

@@ -1,3 +1,4 @@
+import { formatBinarySize } from '../../../shared/docker/size.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import {
   CONNECT_LIMITS,
@@ -124,7 +125,7 @@ async function readBody(
     received += chunk.length;
     if (received > limit) throw new Error(`the file is larger than the expected ${limit} bytes`);
     if (received < 2 ** 20) continue;
-    const text = `  ${mebibytes(received)}${expected > 0 ? ` of ${mebibytes(expected)}` : ''} MiB`;
+    const text = `  ${formatBinarySize(received, ' ')}${expected > 0 ? ` of ${formatBinarySize(expected, ' ')}` : ''}`;
     showStatus(text);
     log('download', text);
   }
@@ -136,8 +137,4 @@ async function readBody(
     );
   }
   return Buffer.concat(chunks);
-}
-
-function mebibytes(bytes: number): number {
-  return Math.round(bytes / 2 ** 20);
 }

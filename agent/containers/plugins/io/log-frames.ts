@@ -1,5 +1,5 @@
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import { concatBytes, STDERR } from '../../log-drivers/encoder.ts';
+import { STDERR } from '../../log-drivers/encoder.ts';
 import type { LogMessage } from '../../log-drivers/line-parts.ts';
 
 const { LengthDelimited, Varint } = WireType;
@@ -22,7 +22,7 @@ export function logFrame({ stream, at, data, part }: LogMessage): Uint8Array {
     entry.tag(3, Varint).int32(part.ordinal);
     entry.join();
   }
-  const frame = concatBytes(new Uint8Array(4), entry.finish());
-  new DataView(frame.buffer).setUint32(0, frame.length - 4);
+  const frame = Buffer.concat([new Uint8Array(4), entry.finish()]);
+  frame.writeUInt32BE(frame.length - 4);
   return frame;
 }
