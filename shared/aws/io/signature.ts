@@ -27,10 +27,12 @@ export async function signed(
   { id, secret, sessionToken }: AwsKeys,
 ): Promise<Readonly<{ target: string; headers: Readonly<Record<string, string>> }>> {
   const { AwsV4Signer } = await import('aws4fetch');
+  // The signer decodes an S3 path. Encoding the slashes keeps the URL from resolving `.` and `..` in a key.
+  const urlPath = service === 's3' ? `/${encodeURIComponent(path.slice(1))}` : path;
   const signer = new AwsV4Signer({
     method,
     // The scheme is not signed. Unlike http and https, this one has no default port that the URL would drop.
-    url: `aws://${host}${path.split('/').map(encodeURIComponent).join('/')}?${new URLSearchParams(query)}`,
+    url: `aws://${host}${urlPath}?${new URLSearchParams(query)}`,
     headers: { ...headers, 'x-amz-content-sha256': bodyHash },
     allHeaders: true,
     datetime: new Date(atMs).toISOString().replace(/[-:]|\.\d+/g, ''),

@@ -45,6 +45,24 @@ test('signed() produces the signature in the AWS example', async (t) => {
   );
 });
 
+test('signed() keeps every character and dot segment of a key', async (t) => {
+  const request = {
+    service: 's3',
+    method: 'GET',
+    host: 's3.test',
+    path: '/b/a b+c%2F/../é(1)*.bak',
+    query: { prefix: 'a b+/é', uploads: '' },
+    bodyHash: EMPTY_HASH,
+    atMs: 0,
+  };
+  const { target, headers } = await signed(request, 'us-east-1', { ...KEYS, sessionToken: 't' });
+  t.is(target, '/b/a%20b%2Bc%252F/../%C3%A9%281%29%2A.bak?prefix=a%20b%2B%2F%C3%A9&uploads=');
+  t.regex(
+    headers.authorization ?? '',
+    /169eb95421877e19c71e87faa6ae484657a588a54ac83b38f59b452afd749e70$/,
+  );
+});
+
 /** `reset` closes the connection before the request is executed, `lost` after that, and `cut` within the body. */
 type Fault = Readonly<{
   operation: string;
