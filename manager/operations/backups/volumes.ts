@@ -6,7 +6,7 @@ import type {
   VolumeBackupSettings,
   VolumeBackupStatus,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { EmptyArchiveCheck, type Uncompress } from './empty-archive.ts';
+import { EmptyArchiveCheck, type Uncompress } from './io/empty-archive.ts';
 import { type NodeArchivesDeps, nodeArchives } from './node-archives.ts';
 import type { SelectedVolume } from './pause-groups.ts';
 import { type PausePermitDeps, PausePermits } from './pause-permit.ts';

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
 import test from 'ava';
-import { EmptyArchiveCheck } from '../../../../manager/operations/backups/empty-archive.ts';
+import { EmptyArchiveCheck } from '../../../../manager/operations/backups/io/empty-archive.ts';
 import { backupShrunk } from '../../../../manager/problems/cluster.ts';
 import { uncompressedArchive } from '../../../../shared/backups/io/archive-compression.ts';
 import { parseBackupName } from '../../../../shared/backups/names.ts';
