@@ -65,7 +65,7 @@ const SYNCHRONOUS = [
   'shared/backups/io/restic-process.ts',
   'shared/io/{directory-lock,file-systems,replace-file}.ts',
   'shared/process/io/thread-times.ts',
-  'shared/scan/io/osv-file.ts',
+  'shared/scan/io/{osv-file,zip-files}.ts',
 ];
 
 /** The files that may block on a program, which they run once to query or configure the host. */

@@ -1,27 +1,64 @@
-import { buffer } from 'node:stream/consumers';
-import { openPromise } from 'yauzl';
+// A database has hundreds of thousands of small files. yauzl's streams and asynchronous reads would take ten times as long
+// for them, so yauzl only parses the archive.
+
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { inflateRawSync } from 'node:zlib';
+import { fromRandomAccessReaderPromise, RandomAccessReader } from 'yauzl';
 import { messageOf } from '../../errors.ts';
 
 const MAX_FILES = 5_000_000;
-/** yauzl rejects a file whose content exceeds its declared size. */
 const MAX_FILE_BYTES = 64 << 20;
 
 /** Yields the files of a zip archive one at a time. Throws if the archive is corrupt or exceeds a limit. */
 export async function* zipFiles(path: string): AsyncGenerator<{ name: string; content: Buffer }> {
+  const file = openSync(path, 'r');
   try {
-    const zip = await openPromise(path);
+    const zip = await fromRandomAccessReaderPromise(new FileReader(file), fstatSync(file).size);
+    if (zip.entryCount > MAX_FILES) throw new Error('it has too many files');
     for await (const entry of zip.eachEntry()) {
-      if (zip.entryCount > MAX_FILES) throw new Error('it has too many files');
       const { fileName: name, compressedSize, uncompressedSize } = entry;
       if (name.endsWith('/')) continue;
       if (Math.max(compressedSize, uncompressedSize) > MAX_FILE_BYTES)
         throw new Error(`${name} is too large`);
-      yield { name, content: await buffer(await zip.openReadStreamPromise(entry)) };
+      if (!entry.canDecodeFileData())
+        throw new Error(`${name} is encrypted, or has an unknown compression method`);
+      const { fileDataStart } = await zip.readLocalFileHeaderPromise(entry, { minimal: true });
+      const data = Buffer.alloc(compressedSize);
+      readSync(file, data, 0, compressedSize, fileDataStart);
+      const maxOutputLength = Math.max(1, uncompressedSize);
+      yield {
+        name,
+        content: entry.compressionMethod === 0 ? data : inflateRawSync(data, { maxOutputLength }),
+      };
     }
   } catch (cause) {
-    throw new Error(
-      `${path} is a damaged or unsupported zip (${messageOf(cause)}): download it again`,
-      { cause },
-    );
+    const why = messageOf(cause);
+    throw new Error(`${path} is a damaged or unsupported zip (${why}): download it again`, {
+      cause,
+    });
+  } finally {
+    closeSync(file);
+  }
+}
+
+class FileReader extends RandomAccessReader {
+  readonly #file: number;
+
+  constructor(file: number) {
+    super();
+    this.#file = file;
+  }
+
+  override read(
+    into: Buffer,
+    offset: number,
+    length: number,
+    position: number,
+    done: (error: Error | null, bytesRead?: number) => void,
+  ): void {
+    // A corrupt position throws, which must not reach yauzl's callbacks as an exception.
+    Promise.resolve()
+      .then(() => readSync(this.#file, into, offset, length, position))
+      .then((bytesRead) => done(null, bytesRead), done);
   }
 }

@@ -91,7 +91,7 @@ test('a file in a zip cannot exceed its declared size or the limit', async (t) =
     zip.writeUInt32LE(bytes, zip.indexOf('PK\x01\x02') + 24);
     return zip;
   };
-  t.regex(await idsIn('understated', withSize(10)), /too many bytes/);
+  t.regex(await idsIn('understated', withSize(10)), /larger than 10 bytes/);
   t.regex(await idsIn('large', withSize(65 << 20)), /A.json is too large/);
 });
 
