@@ -3,16 +3,21 @@
 import { apiRequest } from '../../shared/maintenance/api-request.ts';
 import { quote } from '../../shared/maintenance/shell.ts';
 import { CURRENT_FORMAT } from '../../shared/migrations/format.ts';
+import { MIGRATIONS } from '../../shared/migrations/list.ts';
 import { UPGRADE_WAYS } from '../../shared/upgrade-path.ts';
 import { PREVIOUS_RELEASE } from '../../shared/version.ts';
 
 /** Returns shell commands that exit with a message if this version cannot replace the installed one, which is `$2`. */
 export function upgradeCheck(
-  _stateDirectory = '/var/lib/shoal',
+  stateDirectory = '/var/lib/shoal',
   runDirectory = '/run/shoal',
 ): string {
   const socket = `${runDirectory}/shoal.sock`;
   const get = (path: string) => `${apiRequest({ socket, path, timeoutSeconds: 30 })} 2>/dev/null`;
+  const rebootChecks = MIGRATIONS.map(
+    ({ host }) =>
+      `sh -c ${[host.rebootCheck, 'sh', stateDirectory, runDirectory].map(quote).join(' ')}`,
+  );
   return String.raw`# dpkg also runs this script to undo a failed upgrade, which must not fail.
 [ "$1" = install ] || [ "$1" = upgrade ] || exit 0
 refuse() { printf '%s\n' "$@" >&2; exit 1; }
@@ -32,5 +37,7 @@ done)
 format=$(printf '%s\n' "$cluster" | sed -n 's/.*"Format":\([0-9]*\).*/\1/p')
 [ -z "$format" ] || [ "$format" -le ${CURRENT_FORMAT} ] ||
   refuse "cannot downgrade Shoal, because the cluster's state has been migrated to format $format. To go back, restore the backup from before the upgrade."
+reboot=$(${rebootChecks.join('; ')}; true)
+[ -z "$reboot" ] || refuse "cannot install this version of Shoal: $reboot"
 `;
 }
