@@ -2,7 +2,7 @@ import { type Node, NodeRole } from '../gen/shoal/v1/objects.ts';
 import { RETIRED_FEATURES } from './retired.ts';
 import { type Feature, gatedFeatures, VERSION_GATES } from './table.ts';
 
-/** The version of release faa161a, whose nodes report no version. */
+/** Stands in for a stored description without a version, which then counts as too old. */
 const FIRST_VERSION = '0.1.0';
 
 export function shoalVersionOf({ description }: Pick<Node, 'description'>): string {

@@ -13,11 +13,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { releasedVersion } from '../support/released-version.ts';
+import { PREVIOUS_COMMIT, releasedVersion } from '../support/released-version.ts';
 import { BOUNDS, type Host, STATE, TestCluster, until } from './support/cluster.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const RELEASED = releasedVersion('6edf94598');
+const RELEASED = releasedVersion(PREVIOUS_COMMIT);
 
 const cluster = new TestCluster('e2e-kept');
 const directory = mkdtempSync(join(tmpdir(), 'shoal-kept-'));

@@ -8,5 +8,5 @@ scripts=(programs actionlint docker-clients haproxy-versions name-servers ntfy p
 {
   printf '%s.sh\n' "${scripts[@]}"
   # The nightly tests extract the other releases when they need them.
-  printf 'released-version.sh %s\n' b03e9246 b0dae96c a48e61f88 6edf94598
+  printf 'released-version.sh %s\n' a48e61f88 6edf94598
 } | xargs -L 1 -P 3 bash -c 'bash "./$0" "$@" || { echo "setup: test/support/$0${1:+ $1} failed" >&2; exit 1; }'
