@@ -31,7 +31,5 @@ export function exclusionOf(service: Service): string | undefined {
     return 'its tasks cannot start before their predecessors stop';
   if (usesHostNetwork(spec.task) || ports.some(({ protocol }) => (protocol || 'tcp') !== 'tcp'))
     return 'its connections cannot be checked';
-  return automaticRebalancing
-    ? undefined
-    : 'it is rebalanced only after an update has replaced its tasks';
+  return automaticRebalancing ? undefined : 'its tasks predate automatic rebalancing';
 }
