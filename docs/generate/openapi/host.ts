@@ -81,7 +81,12 @@ export const HOST: Section = {
       id: 'ExecWebSocket',
       summary: 'Start an exec instance with a terminal, and attach to it over WebSocket',
       query: { 'hangup?': HANG_UP },
-      responses: { 101: { description: "The messages carry the terminal's input and output." } },
+      responses: {
+        101: {
+          description:
+            "The messages carry the terminal's input and output. A message can have up to 4 MiB.",
+        },
+      },
     },
     'POST /exec/{id}/kill': {
       id: 'ExecKill',

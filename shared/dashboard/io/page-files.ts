@@ -21,6 +21,7 @@ const LIBRARIES: Readonly<Record<string, readonly [string, string]>> = {
   'lib/xterm.js': ['@xterm/xterm', 'lib/xterm.mjs'],
   'lib/xterm.css': ['@xterm/xterm', 'css/xterm.css'],
   'lib/xterm-fit.js': ['@xterm/addon-fit', 'lib/addon-fit.mjs'],
+  // The package's build for browsers has the exports of `encoding-lite.js`, in two small modules.
   'lib/bytes/encoding.js': ['@exodus/bytes', 'encoding-browser.browser.js'],
   'lib/bytes/fallback/encoding.api.js': ['@exodus/bytes', 'fallback/encoding.api.js'],
   'lib/yaml.js': ['js-yaml', 'dist/browser/js-yaml.esm.min.mjs'],

@@ -210,6 +210,17 @@ const BAD: [
     'invalid join token',
   ],
   [
+    'a join with a token from a UTF-16 file',
+    'POST',
+    '/swarm/join',
+    {
+      body: '{"RemoteAddrs":["1.2.3.4"],"JoinToken":"\uFFFD\uFFFDSWMTKN-1-a-b"}',
+      headers: JSON_TYPE,
+    },
+    400,
+    'the join token is not UTF-8 text: save it as UTF-8',
+  ],
+  [
     'a second init',
     'POST',
     '/swarm/init',
