@@ -1,6 +1,6 @@
 import type { LogLine as ShownLine } from './log-lines.ts';
 
-type LogLine = Omit<ShownLine, 'label' | 'node'>;
+type LogLine = Omit<ShownLine, 'taskId' | 'label' | 'node'>;
 
 const HEADER_BYTES = 8;
 /** Maximum frame length. It is far above any real log line, so a larger length indicates an invalid frame. */
@@ -48,12 +48,12 @@ export class LogReader {
   }
 }
 
-const LINE = /^(\d{4}-\S+) (?:(\S*com\.docker\.swarm\.task\.id=([^, ]+)\S*) )?/;
+const LINE = /^(\d{4}-\S+) /;
 
 function lineOf(line: string, isError: boolean): LogLine {
-  const [head = '', at = '', , taskId = ''] = LINE.exec(line) ?? [];
+  const [head = '', at = ''] = LINE.exec(line) ?? [];
   const text = line.slice(head.length).replace(/\r$/, '');
-  return { taskId, at, isError, text };
+  return { at, isError, text };
 }
 
 function concatBytes(first: Uint8Array, second: Uint8Array): Uint8Array {

@@ -14,10 +14,11 @@ export type LogLine = Readonly<{
   text: string;
 }>;
 
-/** The object whose log is shown. `services` are the current services of the stack. */
-export type LogSource =
-  | Readonly<{ kind: 'stack'; name: string; services: readonly string[] }>
-  | Readonly<{ kind: 'service' | 'task' | 'container'; name: string }>;
+/** The object whose log is shown. */
+export type LogSource = Readonly<{
+  kind: 'stack' | 'service' | 'task' | 'container';
+  name: string;
+}>;
 
 /** Empty fields select everything. The times are in RFC 3339 format. */
 export type LogFilter = Readonly<{ text: string; since: string; until: string; taskId: string }>;

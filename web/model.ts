@@ -84,18 +84,17 @@ export type Cluster = Readonly<{
   services: readonly ServiceRow[];
   nodes: readonly NodeRow[];
   nameOf: NameOf;
-  /** The managers' list of problems, most severe first. Undefined if their version is too old. */
-  problems: readonly ProblemJson[] | undefined;
+  /** The managers' list of problems, most severe first. */
+  problems: readonly ProblemJson[];
   operations: readonly OperationJson[];
   /** The HTTPS port of the proxies. Undefined if no service has a route. */
   httpsPort: number | undefined;
 }>;
 
-/** The responses that an older daemon does not have. */
 type Reports = Readonly<{
-  loads?: readonly NodeLoadJson[] | undefined;
-  problems?: readonly ProblemJson[] | undefined;
-  operations?: readonly OperationJson[] | undefined;
+  loads?: readonly NodeLoadJson[];
+  problems?: readonly ProblemJson[];
+  operations?: readonly OperationJson[];
   httpsPort?: number | undefined;
 }>;
 
@@ -125,8 +124,8 @@ export function taskOf(task: TaskJson): TaskRow {
 export function clusterOf(
   services: readonly ServiceJson[],
   nodes: readonly NodeJson[],
-  summary: TaskSummaryJson,
-  { loads = [], problems, operations, httpsPort }: Reports = {},
+  summary: Omit<TaskSummaryJson, 'NodesVersion'>,
+  { loads = [], problems = [], operations = [], httpsPort }: Reports = {},
 ): Cluster {
   const loadOf = new Map(loads.map((load) => [load.NodeID, load]));
   const usageOf = new Map(summary.Nodes.map((usage) => [usage.NodeID, usage]));
@@ -137,9 +136,8 @@ export function clusterOf(
       .map((one) => [one.Object.ID, causeText(one)] as const)
       .reverse(),
   );
-  const drains = operations?.filter(({ Kind }) => Kind === 'drain');
-  const progressOf =
-    drains && new Map(drains.map((one) => [one.Object?.ID, one.Progress || 'in progress']));
+  const drains = operations.filter(({ Kind }) => Kind === 'drain');
+  const progressOf = new Map(drains.map((one) => [one.Object?.ID, one.Progress || 'in progress']));
   const serviceRows = services
     .map((one) =>
       serviceRow(one, causes.get(one.ID) ?? '', shortageOf.get(one.ID) ?? '', httpsPort),
@@ -149,7 +147,7 @@ export function clusterOf(
     .map((node) =>
       nodeRow(node, {
         cause: causes.get(node.ID) ?? '',
-        drainProgress: progressOf && (progressOf.get(node.ID) ?? ''),
+        drainProgress: progressOf.get(node.ID) ?? '',
         usage: usageOf.get(node.ID),
         load: loadOf.get(node.ID),
       }),
@@ -161,7 +159,7 @@ export function clusterOf(
     nodes: nodeRows,
     nameOf: (id) => names.get(id),
     problems,
-    operations: operations ?? [],
+    operations,
     httpsPort,
   };
 }
@@ -253,7 +251,7 @@ type NodeFacts = Readonly<{
   /** The cause of the node's most severe problem, or empty. */
   cause: string;
   /** Empty without a drain in progress. Undefined if the daemon does not report its operations. */
-  drainProgress: string | undefined;
+  drainProgress: string;
   usage: TaskSummaryJson['Nodes'][number] | undefined;
   load: NodeLoadJson | undefined;
 }>;
@@ -262,7 +260,7 @@ function nodeRow(node: NodeJson, { cause, drainProgress, usage, load }: NodeFact
   const { Spec, Status, Description, ManagerStatus } = node;
   const { NanoCPUs = 0, MemoryBytes = 0 } = Description.Resources ?? {};
   const isReady = Status.State === 'ready';
-  const state = nodeState(node, drainProgress === undefined ? undefined : drainProgress !== '');
+  const state = nodeState(node, drainProgress !== '');
   return {
     id: node.ID,
     name: Description.Hostname || node.ID.slice(0, 12),
@@ -271,7 +269,7 @@ function nodeRow(node: NodeJson, { cause, drainProgress, usage, load }: NodeFact
     state,
     isReady,
     availability: Spec.Availability,
-    drainProgress: drainProgress ?? '',
+    drainProgress,
     level: cause !== '' ? 'bad' : (NODE_LEVELS[state] ?? 'busy'),
     reason: cause || (Status.Message ?? ''),
     tasks: usage?.Tasks ?? 0,

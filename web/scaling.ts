@@ -17,17 +17,19 @@ const CHART_MS = 30 * 60_000;
 const GAP_MS = 12_000;
 
 /**
- * Returns the chart's samples after the autoscaling status `shown` has arrived. Samples from before the leader's history
- * are kept, because a new leader starts with an empty one. An older leader has no history, and adds only its latest
- * reading.
+ * Returns the chart's samples after the autoscaling status has arrived. Samples from before the leader's history
+ * are kept, because a new leader starts with an empty one.
  */
-export function withSamples(seen: readonly Sample[], shown: AutoscalingJson): readonly Sample[] {
-  const { History, Last, Replicas } = shown;
-  const fresh = History ? historySamples(History) : Last ? [latestSample(Last, Replicas)] : [];
+export function withSamples(
+  seen: readonly Sample[],
+  { History }: AutoscalingJson,
+): readonly Sample[] {
+  if (History === undefined) return seen;
+  const fresh = historySamples(History);
   const [first] = fresh;
   if (first === undefined) return seen;
   // The times of the same history differ by a few milliseconds between responses.
-  const earlier = seen.filter(({ atMs }) => atMs < first.atMs - (History?.IntervalMs ?? 0) / 2);
+  const earlier = seen.filter(({ atMs }) => atMs < first.atMs - History.IntervalMs / 2);
   const lastMs = earlier.at(-1)?.atMs ?? first.atMs;
   const gap = first.atMs - lastMs > GAP_MS ? [sampleOf((lastMs + first.atMs) / 2, null, [])] : [];
   const endMs = fresh.at(-1)?.atMs ?? 0;
@@ -41,14 +43,6 @@ function historySamples({ Start, IntervalMs, Replicas, Metrics }: LoadHistoryJso
       tasks,
       Metrics.map(({ Name, Loads }) => [Name, Loads[index] ?? null]),
     ),
-  );
-}
-
-function latestSample({ At, Metrics }: ScaleRecordJson, replicas: number): Sample {
-  return sampleOf(
-    Date.parse(At),
-    replicas,
-    Metrics.map(({ Name, Ratio }) => [Name, Ratio ?? null]),
   );
 }
 

@@ -6,7 +6,7 @@ import { messageOf } from '../../shared/errors.ts';
 import { BackupMessage } from '../../shared/gen/shoal/v1/control.ts';
 import type { RecoveryStart } from '../../shared/process/manager-start.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type Engine, isNotFound } from '../engine/io/engine.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { keepingSpaceAt } from '../files/io/keeping-space.ts';
 import { openBackup, type Progress, writeBackup } from './io/backup-file.ts';
 import type { Passphrase } from './passphrase-variants.ts';
@@ -70,10 +70,7 @@ export async function clusterRestore(
       }),
     });
     const path = `/cluster/${options.drill ? 'drill' : 'restore'}?${query}`;
-    const answer = await engine.send(path, body(), BACKUP_CONTENT_TYPE).catch((error: unknown) => {
-      const isUnknown = options.drill && isNotFound(error);
-      throw isUnknown ? new Error('this daemon does not support drills: upgrade it') : error;
-    });
+    const answer = await engine.send(path, body(), BACKUP_CONTENT_TYPE);
     await engine.adoptCluster();
     const { NodeID } = JSON.parse(answer) as { NodeID: string };
     const restored = `restored cluster ${clusterId} as of ${createdAt} (${objects} objects). This node (${NodeID}) is its only manager. To add nodes, use "shoal cluster join-token". To remove nodes that no longer exist, use "shoal node rm --force".`;
@@ -102,13 +99,8 @@ async function heldNote(engine: Engine): Promise<string[]> {
 /** The restore has succeeded at this point, so a schedule that cannot be read causes only a warning. */
 async function scheduleWarning(engine: Engine): Promise<string[]> {
   try {
-    const { Target, Suspended } = await engine.get<BackupJson>('/cluster/backup-schedule');
-    if (Target === '') return [];
-    return Suspended
-      ? [`Warning: ${SUSPENDED_TEXT}`]
-      : [
-          `Warning: this daemon is too old to suspend the backups to ${Target}. Run "shoal backup off" until the volumes are restored.`,
-        ];
+    const { Suspended } = await engine.get<BackupJson>('/cluster/backup-schedule');
+    return Suspended ? [`Warning: ${SUSPENDED_TEXT}`] : [];
   } catch (error) {
     return [
       `Warning: cannot check whether scheduled backups are suspended (${messageOf(error)}): see "shoal backup status"`,

@@ -8,7 +8,7 @@ import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
 import { mountsOf } from '../../shared/project/resolve/bind-records.ts';
 import { timeText } from './recovery/point-in-time.ts';
 
-/** `copiedAtMs` is undefined if an older manager cannot report it. The backup's name only has the start of its run. */
+/** `copiedAtMs` is undefined if it is unknown. The backup's name only has the start of its run. */
 export type VolumeRestore = Readonly<{
   backup: NamedBackup;
   Volume: string;

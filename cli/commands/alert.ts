@@ -11,10 +11,7 @@ const ls = command({
     "List the active alerts. Each current problem of the cluster is an alert, even if a sink's filter excludes it",
   examples: ['shoal alert ls', 'shoal alert ls --format json'],
   async run({ engine, flags }) {
-    const found = await readProblems(engine);
-    if (found === undefined)
-      throw new Error('listing alerts requires Shoal 0.4.0: run "shoal cluster upgrade"');
-    const { Problems, Now, Current } = found;
+    const { Problems, Now, Current } = await readProblems(engine);
     printList(flags, Problems, {
       headings: ['SEVERITY', 'KIND', 'OBJECT', 'FOR', 'CAUSE'],
       rows: Problems.map((problem) => [

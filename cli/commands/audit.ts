@@ -12,8 +12,8 @@ type Change = Readonly<{
   Action: string;
   Kind: string;
   Name: string;
-  /** The command line of an action on a task's container. Absent in responses from older versions. */
-  Command?: string;
+  /** The command line of an action on a task's container. */
+  Command: string;
   Result: string;
 }>;
 

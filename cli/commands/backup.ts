@@ -230,7 +230,7 @@ const status = command({
     const found = await engine.get<BackupJson>(PATH);
     const overview = found.Target === '' ? undefined : await readCoverage(engine);
     const LeftOut = overview ? omittedLines(overview) : [];
-    const Problems = backupProblems((await readProblems(engine))?.Problems ?? []);
+    const Problems = backupProblems((await readProblems(engine)).Problems);
     printOutput(flags, {
       json: { ...found, LeftOut, Problems },
       text: backupText(found, Date.now(), LeftOut, Problems),

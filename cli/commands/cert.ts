@@ -22,11 +22,11 @@ type AcmeJson = Readonly<{
   EABKeyID: string;
   EABSecret: string;
   DNSForAll: boolean;
-  Profile?: string;
+  Profile: string;
 }>;
 type CertificateJson = Readonly<{
   Host: string;
-  /** Absent before version 0.6.0. */
+  /** Absent until a certificate is issued. */
   ID?: string;
   Source: string;
   Issuer: string;
@@ -110,7 +110,7 @@ async function enable({ engine, flags }: Call<typeof ENABLE_FLAGS>): Promise<voi
     EABKeyID: flags['eab-key-id'] ?? before.EABKeyID,
     EABSecret: flags['eab-secret'] ?? before.EABSecret,
     DNSForAll: switchOf(flags, 'dns-for-all') ?? before.DNSForAll,
-    Profile: flags.profile ?? before.Profile ?? '',
+    Profile: flags.profile ?? before.Profile,
   });
   const terms =
     enabled.TermsOfService && `Accepted terms of service: ${printable(enabled.TermsOfService)}\n`;
@@ -205,8 +205,7 @@ async function renewCertificate(engine: Engine, host: string): Promise<Certifica
     return Certificates.find(({ Host }) => Host === host);
   };
   const before = await read();
-  const isReplaced = ({ ID, NotAfter }: CertificateJson) =>
-    ID && before?.ID ? ID !== before.ID : NotAfter !== before?.NotAfter;
+  const isReplaced = ({ ID }: CertificateJson) => ID !== before?.ID;
   await repeat(async (isRetry) => {
     // Certificate authorities limit the number of certificates for a name.
     const now = isRetry ? await read() : undefined;

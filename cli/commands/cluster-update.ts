@@ -76,20 +76,14 @@ export const clusterUpdate = command({
         };
       },
     });
-    if (imageChecks) await reportImageChecks(engine, imageChecks.Enabled);
+    if (imageChecks)
+      printLine(`The daily check for newer images is ${imageChecks.Enabled ? 'on' : 'off'}.`);
     if (tokenApi || dashboard) await reportPort(engine, tokenApi?.Enabled, dashboard?.Enabled);
     if (mesh === undefined) return;
     await awaitSwitch(engine, mesh.Enabled);
     printLine(mesh.Enabled ? 'All traffic between nodes uses the mesh.' : 'The mesh is off.');
   },
 });
-
-async function reportImageChecks(engine: Engine, isOn: boolean): Promise<void> {
-  // An older daemon or leader ignores the field.
-  if (!isOn && (await engine.get<SwarmSpec>('/swarm')).Spec.ImageChecks === undefined)
-    throw new Error('--no-image-checks requires Shoal 0.7.0 on the managers: upgrade the cluster');
-  printLine(`The daily check for newer images is ${isOn ? 'on' : 'off'}.`);
-}
 
 function enabledOf(Enabled: boolean | undefined) {
   return Enabled === undefined ? undefined : { Enabled };
@@ -101,13 +95,8 @@ async function reportPort(
   tokenApi: boolean | undefined,
   dashboard: boolean | undefined,
 ): Promise<void> {
-  // An older manager ignores a field that it does not know.
-  const { Spec } = await engine.get<SwarmSpec>('/swarm');
-  if (tokenApi && Spec.TokenAPI === undefined)
-    throw new Error('--token-api requires Shoal 0.3.0 on the managers: upgrade the cluster');
-  if (dashboard && Spec.Dashboard === undefined)
-    throw new Error('--dashboard requires Shoal 0.4.0 on the managers: upgrade the cluster');
   if (dashboard === false) {
+    const { Spec } = await engine.get<SwarmSpec>('/swarm');
     const rest = Spec.TokenAPI === undefined ? '' : ' The port still accepts API tokens.';
     printLine(`The dashboard is off, except on managers with dashboard-addr.${rest}`);
   }

@@ -132,9 +132,8 @@ async function reportOtherCopies(engine: Engine, name: string): Promise<boolean>
     lines.forEach(warn);
     return lines.length > 0;
   } catch (error) {
-    // Docker does not have this route.
-    if (!isNotFound(error)) warn(`other copies of volume ${name} can remain: ${messageOf(error)}`);
-    return !isNotFound(error);
+    warn(`other copies of volume ${name} can remain: ${messageOf(error)}`);
+    return true;
   }
 }
 

@@ -6,7 +6,6 @@ import { printable } from '../../shared/text/text.ts';
 import { requireArguments, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
-import { ifUnsupported } from '../engine/io/problems.ts';
 import { follow } from '../follow/io/follow.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { exitWith, inform, printLine, printOutput, warn } from '../output/io/output.ts';
@@ -147,10 +146,8 @@ export const dns: Group = {
   commands: [enable, ls, adopt, resume, disable],
 };
 
-async function read(engine: Engine): Promise<DnsJson> {
-  const state = await engine.get<DnsJson>(PATH).catch(ifUnsupported);
-  if (state === undefined) throw new Error('DNS records require Shoal 0.5.0: upgrade the cluster');
-  return state;
+function read(engine: Engine): Promise<DnsJson> {
+  return engine.get(PATH);
 }
 
 /** The zones of another provider are dropped, unless no zone is named. */

@@ -9,7 +9,6 @@ import {
   approveCommit,
   changeSource,
   gitPath,
-  ifGitUnsupported,
   listSources,
   readSource,
   reportSource,
@@ -187,7 +186,7 @@ const unfollow = command({
   examples: ['shoal git unfollow'],
   async run({ engine, flags }) {
     const stack = await requireStack(engine, flags);
-    await engine.remove(gitPath(stack)).catch(ifGitUnsupported);
+    await engine.remove(gitPath(stack));
     printLine(`Stack ${stack} no longer follows a branch`);
   },
 });

@@ -83,7 +83,6 @@ export const logs = command({
     const log: MergedLog<TaskLogEntryJson> = {
       subject: 'the logs',
       path: `/logs?${query}`,
-      unsupported: 'this manager cannot search logs: upgrade it, or use "shoal service logs"',
       seen: new SeenLines(),
       format: (entry, json) => (format === 'json' ? safeJson(json) : lineOf(entry)),
     };

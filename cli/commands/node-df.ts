@@ -1,6 +1,5 @@
 import { DISK_USAGE_PATH, type DiskUsageJson } from '../../shared/docker/api/disk-usage.ts';
 import { command } from '../command-line/command.ts';
-import { isUnknownRoute } from '../engine/io/engine.ts';
 import { diskUsageText } from '../output/disk-usage.ts';
 import { printOutput, warn } from '../output/io/output.ts';
 
@@ -11,15 +10,7 @@ export const nodeDf = command({
   examples: ['shoal node df', 'shoal node df h2 --format json'],
   async run({ engine, flags, rest }) {
     const query = new URLSearchParams(rest.map((name): [string, string] => ['node', name]));
-    const { Nodes, Warnings } = await engine
-      .get<DiskUsageJson>(`${DISK_USAGE_PATH}?${query}`)
-      .catch((cause: unknown) => {
-        if (!isUnknownRoute(cause)) throw cause;
-        throw new Error(
-          'this daemon cannot report disk usage: upgrade it, or use "docker system df"',
-          { cause },
-        );
-      });
+    const { Nodes, Warnings } = await engine.get<DiskUsageJson>(`${DISK_USAGE_PATH}?${query}`);
     printOutput(flags, { json: Nodes, text: diskUsageText(Nodes) });
     for (const warning of Warnings) warn(warning);
   },

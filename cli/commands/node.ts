@@ -92,10 +92,8 @@ const drain = command({
     const keptUntil = flags.deadline === undefined ? kept?.DrainUntil : undefined;
     const DrainUntil = keptUntil ?? Math.round(Date.now() + withinMs);
     const keepsVolumes = switchOf(flags, 'keep-volumes') ?? kept?.KeepVolumes === true;
-    // Daemons of earlier releases do not know the field, so it is sent only if it matters.
-    const volumes = (keepsVolumes || 'KeepVolumes' in Spec) && { KeepVolumes: keepsVolumes };
     const downtime = allowsDowntime && { AllowDowntime: true };
-    const changes = { Availability: 'drain', DrainUntil, ...volumes, ...downtime };
+    const changes = { Availability: 'drain', DrainUntil, KeepVolumes: keepsVolumes, ...downtime };
     await updateOnce<NodeJson>(engine, `/nodes/${ID}`, {
       change: (current) => ({ ...current.Spec, ...changes }),
     });

@@ -32,7 +32,7 @@ const ls = command({
       return;
     }
     printList(flags, listed.Routes, routeRows(listed.Routes, Date.now()));
-    const problems = (await readProblems(engine))?.Problems ?? [];
+    const problems = (await readProblems(engine)).Problems;
     for (const warning of routeWarnings(listed, problems)) warn(warning);
   },
 });

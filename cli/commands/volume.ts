@@ -4,7 +4,6 @@ import { coverageCells } from '../backup/coverage-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
-import { isNotFound } from '../engine/io/engine.ts';
 import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
 import { withVolumeNames } from '../project/io/short-names.ts';
@@ -21,14 +20,7 @@ const ls = command({
   examples: ['shoal volume ls', 'shoal volume ls --cluster --format json'],
   async run({ engine, flags }) {
     const path = `/cluster/volumes?backups=1${flags.cluster ? '&cluster=1' : ''}`;
-    const { Volumes, Warnings, OmitsLocal } = await engine
-      .get<VolumeOverviewJson>(path)
-      .catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-        throw new Error(
-          'this daemon cannot list the volumes of all nodes: upgrade it, or use "docker volume ls"',
-        );
-      });
+    const { Volumes, Warnings, OmitsLocal } = await engine.get<VolumeOverviewJson>(path);
     printList(flags, Volumes, {
       headings: [
         'NAME',

@@ -1,7 +1,6 @@
 // Decides whether a daemon belongs to the cluster of a context.
 import type { InfoJson } from '../../shared/docker/api/engine.ts';
 import { clusterIdentity, type DaemonIdentity } from '../../shared/docker/api/identity.ts';
-import { isLegacyDrill } from '../../shared/reasons/legacy.ts';
 
 /** The node that an address has last reached. */
 export type KnownServer = Readonly<{
@@ -31,17 +30,17 @@ export type ContextState = Readonly<{
 export class OtherClusterError extends Error {}
 
 /** Returns the identity in `GET /info`. Its cluster is empty unless the daemon is a manager with a quorum. */
-export function identityOfInfo({ Swarm, Warnings }: Partial<InfoJson>): DaemonIdentity {
+export function identityOfInfo({ Swarm }: Partial<InfoJson>): DaemonIdentity {
   const id = Swarm?.Cluster?.ID;
   return {
-    cluster: id ? clusterIdentity(id, Swarm.Drill ?? isLegacyDrill(Warnings ?? [])) : '',
+    cluster: id ? clusterIdentity(id, Swarm.Drill) : '',
     nodeId: Swarm?.NodeID ?? '',
     managerIds: (Swarm?.RemoteManagers ?? []).map(({ NodeID }) => NodeID),
   };
 }
 
 /**
- * Reports whether a daemon is in another cluster. If an older daemon cannot report its cluster, the node IDs decide,
+ * Reports whether a daemon is in another cluster. If `GET /info` names no cluster, the node IDs decide,
  * because a host gets a new one whenever it joins a cluster.
  */
 export function isForeign(tie: ClusterTie, daemon: DaemonIdentity): boolean {

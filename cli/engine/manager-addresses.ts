@@ -97,7 +97,7 @@ function addressFor(node: NodeJson, { url, nodes, seen, resolved }: Survey): str
   const current = nodes.find(({ ID }) => ID === seen.get(url)?.nodeId);
   if (used === undefined || current === undefined || !/^(ssh|https):/.test(url)) return undefined;
   const { hosts = [], user: login = used.user } = resolved.get(url) ?? {};
-  // Earlier releases stored SSH aliases, which have no dot and work for only one user.
+  // A stored label can be an SSH alias, which has no dot and works for only one user.
   const label = [labelOf(node)].find((parts) => /[.:]/.test(parts?.host ?? ''));
   // The advertised addresses can be on a private network, unless the client already uses one of them.
   const usesAdvertised = [used.host, ...hosts].includes(current.Status.Addr ?? '');

@@ -16,14 +16,13 @@ export const SESSION_WINDOW_BYTES = 64 << 20;
 /** Node rejects new streams while a session buffers more than this many megabytes. Its default is 10. */
 export const SESSION_MEMORY_MEGABYTES = 1024;
 
-/** The identity precedes the marker, where clients before version 0.4.0 ignore it like the output of a profile. */
 const MARKER = /(?:\nshoal-identity ([^\n]*))?\nshoal-relay 1 ([^\n]*)\n/;
 
 /** The fields of a daemon's ping response. The relay forwards them, which saves the client a round trip. */
 export type Greeting = Readonly<{
   /** The `Swarm` header, such as `active/manager`. */
   swarmState: string;
-  /** Undefined for a daemon before version 0.4.0. */
+  /** Undefined if the daemon does not report one, as Docker does not. */
   identity: DaemonIdentity | undefined;
   /** The daemon's version of Shoal. Releases up to 0.7.0 omit it. */
   version?: string;

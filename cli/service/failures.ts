@@ -2,20 +2,12 @@ import type { FailuresJson } from '../../shared/docker/api/advice.ts';
 import type { TaskJson } from '../../shared/docker/api/swarm.ts';
 import { causeText, failureSummary, outcomeText } from '../../shared/docker/failure-text.ts';
 import { printable } from '../../shared/text/text.ts';
-import { type Engine, EngineError } from '../engine/io/engine.ts';
+import type { Engine } from '../engine/io/engine.ts';
 import { ageText } from '../terminal/table.ts';
 
-/** Returns the recent failures of a service, or undefined if the daemon is too old to report them. */
-export async function serviceFailures(
-  engine: Engine,
-  name: string,
-): Promise<FailuresJson | undefined> {
-  try {
-    return await engine.get<FailuresJson>(`/services/${encodeURIComponent(name)}/failures`);
-  } catch (error) {
-    if (error instanceof EngineError && [404, 501].includes(error.status)) return undefined;
-    throw error;
-  }
+/** Returns the recent failures of a service. */
+export function serviceFailures(engine: Engine, name: string): Promise<FailuresJson> {
+  return engine.get(`/services/${encodeURIComponent(name)}/failures`);
 }
 
 /** Returns one line for each task whose stop is delayed, for example by an import. */
@@ -28,8 +20,8 @@ export async function delayedStopsText(engine: Engine, name: string): Promise<st
 }
 
 /** Formats the failures for `service explain`. The text is empty if there are none. */
-export function failuresText(failures: FailuresJson | undefined): string {
-  if (failures === undefined || failures.Slots.length === 0) return '';
+export function failuresText(failures: FailuresJson): string {
+  if (failures.Slots.length === 0) return '';
   const { ServiceName, Now, Slots, MoreSlots, Log } = failures;
   const lines = [`${ServiceName}: ${failureSummary(failures)}`];
   for (const slot of Slots) {

@@ -7,10 +7,9 @@ import {
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { formatBinarySize, formatExactSize } from '../../shared/docker/size.ts';
 import { NANO_CPUS_PER_CPU } from '../../shared/docker/units.ts';
-import { isOutsideError } from '../../shared/reasons/outside.ts';
 import { printable } from '../../shared/text/text.ts';
 import type { Output } from '../autoscale/autoscale.ts';
-import { type Engine, EngineError, isNotFound } from '../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { ageText, table } from '../terminal/table.ts';
 
 const SETTINGS = [
@@ -46,7 +45,7 @@ export async function serviceRecommend(engine: Engine, names: readonly string[])
 
 function request(engine: Engine, names: readonly string[]): Promise<RecommendationJson[]> {
   const query = names.map((name) => `service=${encodeURIComponent(name)}`).join('&');
-  return engine.get<RecommendationJson[]>(`/recommendations?${query}`).catch(ifOld);
+  return engine.get<RecommendationJson[]>(`/recommendations?${query}`);
 }
 
 /** Like `request`, but omits the services that have been removed since they were listed. */
@@ -66,11 +65,6 @@ async function requestExisting(
 async function allServices(engine: Engine): Promise<string[]> {
   const services = await engine.get<ServiceJson[]>('/services');
   return services.map(({ Spec }) => Spec.Name).sort();
-}
-
-function ifOld(error: unknown): never {
-  const isOld = error instanceof EngineError && isOutsideError('no-route', error.message);
-  throw isOld ? new Error('this daemon does not support recommendations: upgrade it') : error;
 }
 
 export function recommendationText(one: RecommendationJson): string {

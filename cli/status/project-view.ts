@@ -41,8 +41,8 @@ export function projectView(
     ids.has(ID) ||
     (Type === 'volume' && volumes.has(Name)) ||
     (Type === 'certificate' && hosts.has(Name));
-  const problems = status.Problems?.filter(isOwn) ?? [];
-  const operations = status.Operations?.filter(({ Kind, Object: subject }) => {
+  const problems = status.Problems.filter(isOwn);
+  const operations = status.Operations.filter(({ Kind, Object: subject }) => {
     if (subject === undefined || ids.has(subject.ID)) return true;
     if (Kind === 'release') return subject.Name === stack;
     const names = Kind.startsWith('volume-') ? subject.Name.split(', ') : [];
@@ -60,11 +60,11 @@ export function projectView(
     ...(status.Git && { Git: status.Git.filter(({ Stack }) => Stack === stack) }),
     ServerLoss: losses.map((loss) => (isAdvised(loss, problems) ? { ...loss, Advice: '' } : loss)),
     Imbalances: status.Imbalances?.filter(({ ServiceID }) => ids.has(ServiceID)) ?? null,
-    Operations: operations ?? null,
+    Operations: operations,
     Problems: status.Problems && problems,
     Omitted: {
       Nodes: status.Nodes.length - nodes.length,
-      Problems: status.Problems?.filter((one) => !isOwn(one)) ?? [],
+      Problems: status.Problems.filter((one) => !isOwn(one)),
     },
   };
 }

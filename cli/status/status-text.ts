@@ -77,8 +77,8 @@ export function statusText(status: Status | ProjectView, nowMs: number, showsAll
         .map((line) => [withAdviceStyle(printable(line)), '\n']),
     ),
     imbalanceText(status, limits),
-    section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
-    problemsText(status.Problems ?? [], limits, nowMs),
+    section(status.Operations, limits, 'operation', (shown) => operationTable(shown, nowMs)),
+    problemsText(status.Problems, limits, nowMs),
     asLines([resultText(status), ...elsewhereLines(omitted?.Problems ?? [])]),
   ];
   return sections
@@ -219,17 +219,9 @@ function groupLines({ problems, remedy }: ProblemGroup, count: number, nowMs: nu
 }
 
 function resultText(status: Status | ProjectView): Styled {
-  const { Health, Quorum, Problems, Stacks, Services, Project } = status;
-  if (Problems === null) {
-    return [
-      styled(STYLES.unknown, 'Health: unknown.'),
-      ' Problems and operations are unknown, because this manager runs a version before 0.4.0: upgrade it with "shoal cluster upgrade"',
-    ];
-  }
-  if (Health === 'unknown') {
-    const reason = Quorum ? 'the leader runs an older version' : 'there is no quorum';
-    return styled(STYLES.unknown, `Health: unknown, because ${reason}`);
-  }
+  const { Health, Problems, Stacks, Services, Project } = status;
+  if (Health === 'unknown')
+    return styled(STYLES.unknown, 'Health: unknown, because there is no quorum');
   const project = 'Omitted' in status ? Project : undefined;
   const subject = project ? `Health of ${printable(project.Stack)}` : 'Health';
   const severity = severest(Problems);

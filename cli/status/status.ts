@@ -21,10 +21,9 @@ export type StatusFacts = Readonly<{
   nodes: readonly NodeJson[];
   services: readonly ServiceJson[];
   urlBase: UrlBase;
-  /** Undefined, like `problems`, if the manager's version is too old. */
-  operations: readonly OperationJson[] | undefined;
-  problems: ProblemsJson | undefined;
-  /** Also undefined without a leader. */
+  operations: readonly OperationJson[];
+  problems: ProblemsJson;
+  /** Undefined without a leader. */
   serverLoss?: readonly ServerLossJson[] | undefined;
   imbalances?: readonly ImbalanceJson[] | undefined;
   git?: readonly GitSourceJson[] | undefined;
@@ -63,8 +62,8 @@ export type Status = Readonly<{
   Git?: readonly GitSourceJson[];
   ServerLoss: readonly ServerLossJson[] | null;
   Imbalances: readonly ImbalanceJson[] | null;
-  Operations: readonly OperationJson[] | null;
-  Problems: readonly ProblemJson[] | null;
+  Operations: readonly OperationJson[];
+  Problems: readonly ProblemJson[];
 }>;
 
 export type NodeStatus = Readonly<{
@@ -88,11 +87,9 @@ export type WorkloadStatus = Readonly<{
 /** `project` only adds the services and the release of that stack. It changes no other field. */
 export function statusOf(facts: StatusFacts, project?: string): Status {
   const { isCurrent, nodes, services, urlBase, operations, release } = facts;
-  const problems = facts.problems?.Problems;
-  const isKnown = isCurrent && problems !== undefined;
+  const problems = facts.problems.Problems;
   const healthOf = (isOwn: (object: ProblemJson['Object']) => boolean): Health =>
-    severest(problems?.filter((one) => isOwn(one.Object)) ?? []) ??
-    (isKnown ? 'healthy' : 'unknown');
+    severest(problems.filter((one) => isOwn(one.Object))) ?? (isCurrent ? 'healthy' : 'unknown');
   const workload = (Name: string, members: readonly ServiceJson[], Health: Health) => ({
     Name,
     RunningTasks: sum(members.map(({ ServiceStatus }) => ServiceStatus?.RunningTasks ?? 0)),
@@ -109,12 +106,12 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
   const stacks = Map.groupBy(services, ({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? '');
   const separate = stacks.get('') ?? [];
   stacks.delete('');
-  const draining = operations?.flatMap(
+  const draining = operations.flatMap(
     ({ Kind, Object: node }) => (Kind === 'drain' && node?.ID) || [],
   );
-  const KnownAt = facts.problems?.KnownAt;
+  const { KnownAt } = facts.problems;
   return {
-    Health: isKnown ? healthOf(() => true) : 'unknown',
+    Health: isCurrent ? healthOf(() => true) : 'unknown',
     Quorum: isCurrent,
     ...(KnownAt !== undefined && { KnownAt }),
     Nodes: nodes
@@ -122,7 +119,7 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
         ID: node.ID,
         Hostname: hostnameOf(node),
         Role: isCurrent && node.ManagerStatus?.Leader ? 'leader' : node.Spec.Role,
-        State: nodeState(node, draining?.includes(node.ID)),
+        State: nodeState(node, draining.includes(node.ID)),
         Address: node.Status.Addr ?? '',
         EngineVersion: node.Description.Engine?.EngineVersion ?? '',
         Health: healthOf(({ Type, ID }) => Type === 'node' && ID === node.ID),
@@ -157,8 +154,8 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
     ...(facts.git?.[0] && { Git: facts.git }),
     ServerLoss: facts.serverLoss ?? null,
     Imbalances: facts.imbalances ?? null,
-    Operations: operations ?? null,
-    Problems: problems ?? null,
+    Operations: operations,
+    Problems: problems,
   };
 }
 

@@ -1,7 +1,7 @@
 // API tokens, and the HTTPS endpoint that accepts them.
 //
 // A token is `shoal-token-ID-SECRET.ROOT`, where ROOT is the digest of the cluster's root certificate, as in a join token.
-// Tokens from before 0.3.0 end after SECRET. Managers hash the whole string, so older managers accept both forms.
+// A token without ROOT is also valid, because managers store only the hash of the whole string.
 import { organizationalUnit } from '../pki/roles.ts';
 
 /** Path prefix of the Engine API on the dashboard's port. */

@@ -1,4 +1,4 @@
-// The names of the files that hold a backup's images. They do not end with `.backup`, so earlier versions ignore them.
+// The names of the files that hold a backup's images. They do not end with `.backup`, so they are not listed as backups.
 import { backupName, type NamedBackup, parseBackupName } from './names.ts';
 
 /** `blobSet` is a hash of the ids of the blobs that the list refers to. */

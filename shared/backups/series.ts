@@ -81,7 +81,7 @@ export function localSeries(
 
 /** Without a data key, nothing shows that the data of another node was moved here, unless its outdated copy still exists. */
 function lastOfCopies(
-  { NodeKey, MovedNodeKeys = [], Abandoned = [] }: VolumeSeriesJson,
+  { NodeKey, MovedNodeKeys, Abandoned }: VolumeSeriesJson,
   backups: readonly NamedBackup[],
 ): NamedBackup[] {
   const lastByNode = new Map(backups.map((one) => [one.nodeKey, one]));

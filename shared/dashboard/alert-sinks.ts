@@ -35,13 +35,8 @@ export function sinkNameFault(name: string): string | undefined {
     : 'invalid name: use up to 40 letters, digits, "-", "_" and "."';
 }
 
-export async function listSinks(api: Api): Promise<readonly AlertSinkJson[]> {
-  try {
-    return await api.get<readonly AlertSinkJson[]>(PATH);
-  } catch (error) {
-    if (statusOfError(error) !== 404 && statusOfError(error) !== 501) throw error;
-    throw new Error('alert sinks require Shoal 0.3.0: upgrade all managers', { cause: error });
-  }
+export function listSinks(api: Api): Promise<readonly AlertSinkJson[]> {
+  return api.get(PATH);
 }
 
 export async function checkSinkIsNew(api: Api, name: string): Promise<void> {
@@ -111,10 +106,8 @@ export async function removeSink(api: Api, name: string): Promise<void> {
 }
 
 /** Returns which alerts a sink receives. */
-export function sinkFilterText({ Type, MinSeverity, Previews }: AlertSinkJson): string {
-  if (Type === 'heartbeat') return 'heartbeats';
-  // A leader before version 0.4.0 has no filters.
-  if (MinSeverity === undefined) return 'all alerts';
+export function sinkFilterText({ MinSeverity, Previews }: AlertSinkJson): string {
+  if (MinSeverity === undefined) return 'heartbeats';
   const count = SEVERITIES.indexOf(MinSeverity) + 1;
   return [...SEVERITIES.slice(0, count), ...(Previews ? ['previews'] : [])].join(',');
 }

@@ -30,15 +30,13 @@ export function serverLossLines(loss: ServerLossJson, nowMs: number): string[] {
   });
   const more = Servers.length - MAX_NAMED;
   const shortage = (Memory === 'may-not-fit' || Memory === 'does-not-fit') && SHORTAGES[Memory];
-  // A daemon before version 0.7.0 does not pass on the leader's verdict.
-  const survives = loss.Survives ?? (Servers.length + Doubts.length === 0 && !shortage);
   const unknown =
     Servers.length > 0 || shortage
       ? 'Also unknown'
       : `It is unknown whether stack ${Stack} would survive the loss of a server`;
   const fits = Memory === 'fits' ? ' It fits in the memory of the others.' : '';
   return [
-    ...(survives ? [`Stack ${Stack} survives the loss of any one server.${fits}`] : lines),
+    ...(loss.Survives ? [`Stack ${Stack} survives the loss of any one server.${fits}`] : lines),
     ...(more > 0 ? [`Further servers that stack ${Stack} depends on: ${more}.`] : []),
     ...(shortage
       ? [`After the loss of a server, stack ${Stack} ${shortage}: ${MemoryDetail}.`]

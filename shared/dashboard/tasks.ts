@@ -1,5 +1,5 @@
 // The dashboard's view of tasks. The manager computes the summary and the pages, so that the browser does not download
-// all tasks. The browser runs the same functions only if the daemon is too old to do that.
+// all tasks.
 
 import type { TaskSummaryJson } from '../docker/api/extensions.ts';
 import { conditionOf, isEnded, type TaskCondition } from '../model/replica/task.ts';
@@ -100,7 +100,7 @@ function slotLabel({ slot, step }: TaskRow): string {
 export function summarizeTasks(
   tasks: Iterable<TaskRow>,
   isShort: (serviceId: string) => boolean = () => true,
-): TaskSummaryJson {
+): Omit<TaskSummaryJson, 'NodesVersion'> {
   const nodes = new Map<string, { Tasks: number; NanoCPUs: number; MemoryBytes: number }>();
   const explained: TaskRow[] = [];
   for (const task of tasks) {

@@ -37,13 +37,12 @@ export function parseDuration(text: string): number | undefined {
   return ms === undefined || ms < 0 ? undefined : ms;
 }
 
-/** Matches the forms that older nodes cannot parse: a bare `0`, a sign, a Greek mu, `.5s` and `5.s`. */
+/** Matches the forms that labels reject: a bare `0`, a sign, a Greek mu, `.5s` and `5.s`. */
 const NOT_IN_LABELS = /^0$|[-+\u03bc]|(?<!\d)\.|\.(?!\d)/;
 
 /**
- * Parses a duration in a service label, accepting only the forms that every version parses. Each node parses labels
- * itself, and an older node ignores a value that it cannot parse. If the node ignored `shoal.partition`, a task could
- * run twice.
+ * Parses a duration in a service label, accepting only the common forms. Each node parses labels itself, and a node
+ * of the previous release ignores other forms. If the node ignored `shoal.partition`, a task could run twice.
  */
 export function parseLabelDuration(text: string): number | undefined {
   return NOT_IN_LABELS.test(text) ? undefined : parseDuration(text);

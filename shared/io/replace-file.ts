@@ -6,7 +6,7 @@ import { syncDirectory } from './disk-sync.ts';
 
 type Writer<T> = (file: FileHandle) => Promise<T>;
 
-/** Matches temporary file names, including those that older versions used. */
+/** Matches the names of temporary files, which a crash can leave behind. */
 const TEMPORARY = /\.(tmp|new)$/;
 
 /** Serializes the writes of each path. */

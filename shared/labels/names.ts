@@ -135,7 +135,7 @@ export const MIGRATE_VERIFIED_LABEL = 'shoal.migrate.verified';
 export const MIGRATE_BEFORE_LABEL = 'shoal.migrate.before';
 export const MIGRATE_HELPER_LABEL = 'shoal.migrate.helper';
 
-/** The name is outside `shoal.`, because older managers allow only administrators to set unknown labels there. */
+/** The name is outside `shoal.`, so that every user who can change a service can set it. */
 export const STACK_MEANING_LABEL = 'stack.meaning';
 export const ROTATED_LABEL = 'stack.rotated-versions';
 export const SHARED_MOUNTS_LABEL = 'stack.shared-mounts';

@@ -50,7 +50,7 @@ export function answerFence({ nodeId, record, observed }: Omit<Situation, 'claim
 /**
  * Rule 12. A restored record can name a replaced copy. If the two connected, they would agree although the replacement has
  * newer data. The peer is also stored before the node's own report makes the record unverified, and when the node is
- * idle on a connection that an earlier version of shoald opened.
+ * idle on a connection for which no peer is stored.
  */
 function checkPeer({ nodeId, record, observed }: Situation, next: Action): Action | undefined {
   const { lastPeer, resource } = observed;

@@ -34,7 +34,7 @@ export const LINK = {
   request: 9,
   /**
    * Client to server: limits a response stream. The payload is a `u32` with the total number of messages that the
-   * server can send for this call. A stream has no limit until its first credit. Older servers ignore this frame.
+   * server can send for this call. A stream has no limit until its first credit.
    */
   credit: 10,
 } as const;

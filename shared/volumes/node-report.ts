@@ -1,6 +1,6 @@
 import { Limiter } from '../async/limiter.ts';
 import type { Clock } from '../clock.ts';
-import { isShoalError, messageOf, ShoalError } from '../errors.ts';
+import { messageOf, ShoalError } from '../errors.ts';
 import type { TaskContainer } from '../gen/shoal/v1/control.ts';
 import type { Node } from '../gen/shoal/v1/objects.ts';
 import { flag, int64, list, maybe, struct, text, textMap, texts } from '../json/codec.ts';
@@ -39,7 +39,6 @@ export type HostVolume = {
   isExternal?: boolean | undefined;
   /** Set for a bind that has only its shipped files, and for an empty volume of an image. */
   isUnwritten?: boolean | undefined;
-  /** Nodes before 0.7.0 omit this field. */
   instance?: VolumeInstance | undefined;
 };
 export type MountedVolume = {
@@ -125,7 +124,6 @@ export type NodeReport = Readonly<{
 const TIMEOUT_MS = 5_000;
 const CONCURRENT_NODES = 128;
 const MAX_RESPONSE_BYTES = 8 << 20;
-const TOO_OLD = 'the node runs an older version of Shoal: upgrade it';
 
 export function locationOf(node: Node): TaskContainer {
   const { id, description } = node;
@@ -161,10 +159,7 @@ export async function collectReports(
       return { ...from, report: volumeReportJson.decode(parseJson(body), '') };
     } catch (error) {
       const cause = within.aborted ? within.reason : error;
-      return {
-        ...from,
-        problem: isShoalError(cause, 'unimplemented') ? TOO_OLD : messageOf(cause),
-      };
+      return { ...from, problem: messageOf(cause) };
     }
   };
   try {
@@ -174,11 +169,12 @@ export async function collectReports(
   }
 }
 
-/** Throws unless the request succeeded. The volume routes never respond with 404, so that status means an older node. */
+/** Throws unless the request succeeded. The status 404 means that the node's release does not have the route yet. */
 export async function checkResponse(response: NodeResponse): Promise<void> {
   if (response.status === 200) return;
   const message = asString(jsonFields(await bodyOf(response)).message);
-  if (response.status === 404) throw new ShoalError('unimplemented', TOO_OLD);
+  if (response.status === 404)
+    throw new ShoalError('unimplemented', 'the node runs an older version of Shoal: upgrade it');
   throw new Error(message || `the node responded with status ${response.status}`);
 }
 

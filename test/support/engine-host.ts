@@ -306,8 +306,6 @@ export class EngineHost {
   readonly accessLogs = { own: EMPTY_ACCESS_LOG, far: EMPTY_ACCESS_LOG };
   /** The logs that `GET /logs` searches. The far node is reachable only if its description has an `imagePort`. */
   readonly taskLogs: Readonly<Record<'own' | 'far', TaskLogFiles>>;
-  /** Whether the other hosts lack all relayed routes, as an older version lacks some. */
-  isFarOutdated = false;
   /** The paths and volumes of this host and of the other hosts. All others are missing. */
   readonly bindSources: Record<'own' | 'far', Record<string, SourceState>> = { own: {}, far: {} };
   /** The usage profiles of this host and of the other hosts. */
@@ -547,8 +545,7 @@ export class EngineHost {
     const relay = {
       control: (caller: Caller) => access.controlIfManager(caller),
       hosts: {
-        send: (_place: unknown, call: RelayedCall) =>
-          sendTo(this.isFarOutdated ? engineDispatch([]) : far, call),
+        send: (_place: unknown, call: RelayedCall) => sendTo(far, call),
       },
       nodeId: () => this.self.id,
     };

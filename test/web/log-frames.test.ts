@@ -37,19 +37,14 @@ test('LogReader returns the same lines regardless of chunk boundaries', (t) => {
   );
 });
 
-test('LogReader reports which task wrote each line, and keeps color codes', (t) => {
-  const details = 'com.docker.swarm.node.id=n,com.docker.swarm.task.id=t1';
-  const [line] = new LogReader(true).push(
-    frame(1, `${AT} ${details} ${ESCAPE}[31mred${ESCAPE}[0m\r\n`),
-  );
-  t.deepEqual(line, { taskId: 't1', at: AT, isError: false, text: `${ESCAPE}[31mred${ESCAPE}[0m` });
+test('LogReader separates the time of a line, and keeps color codes', (t) => {
+  const [line] = new LogReader(true).push(frame(1, `${AT} ${ESCAPE}[31mred${ESCAPE}[0m\r\n`));
+  t.deepEqual(line, { at: AT, isError: false, text: `${ESCAPE}[31mred${ESCAPE}[0m` });
 });
 
 test('LogReader reads the unframed log of a terminal', (t) => {
   const reader = new LogReader(false);
-  t.deepEqual(reader.push(Buffer.from('one\r\ntw')), [
-    { taskId: '', at: '', isError: false, text: 'one' },
-  ]);
+  t.deepEqual(reader.push(Buffer.from('one\r\ntw')), [{ at: '', isError: false, text: 'one' }]);
   t.is(reader.push(Buffer.from('o\n'))[0]?.text, 'two');
 });
 

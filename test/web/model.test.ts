@@ -173,36 +173,6 @@ test('eventRow() describes what changed', (t) => {
   t.is(eventRow({ ...event, Actor: { ID: 'x', Attributes } }).text, 'web updated: replicas 1 → 3');
 });
 
-test('withSamples() adds only new samples, in chronological order', (t) => {
-  const record = (second: number, To: number) => ({
-    At: `2026-01-01T00:00:0${second}Z`,
-    From: 1,
-    To,
-    Reason: '',
-    Message: '',
-    Held: false,
-    Metrics: [{ Name: 'cpu', Ratio: 0.5 }, { Name: 'queue', Ratio: 1.5 }, { Name: 'lost' }].map(
-      (metric) => ({ Target: 1, Counted: 1, Missing: 0, NotReady: 0, ...metric }),
-    ),
-    Proposed: To,
-    Stabilized: To,
-    Limited: To,
-  });
-  const shown = { ServiceID: 'a', ServiceName: 'a', Replicas: 2, ReadyTasks: 2, SetByHand: false };
-  const Records = [record(1, 2)];
-  const first = withSamples([], { ...shown, Last: record(3, 3), Records });
-  const again = withSamples(first, { ...shown, Last: record(3, 3), Records });
-  const second = withSamples(again, { ...shown, Replicas: 3, Last: record(4, 3), Records });
-  t.deepEqual(
-    second.map(({ tasks, load, metric }) => [tasks, load, metric]),
-    [
-      [2, 1.5, 'queue'],
-      [3, 1.5, 'queue'],
-    ],
-  );
-  t.is(withSamples(second, { ...shown, Records }), second);
-});
-
 test("withSamples() plots the leader's history, with gaps where it has no readings", (t) => {
   const shown = { ServiceID: 'a', ServiceName: 'a', Replicas: 2, ReadyTasks: 2, SetByHand: false };
   const status = (startMs: number, Loads: (number | null)[]) => ({

@@ -574,15 +574,19 @@ test.serial('only the visible rows of 1,000 services and 10,000 tasks are render
     ...{ Spec: {}, Status: { Timestamp: '2026-01-01T00:00:00Z', State: 'running' } },
   }));
   await page.route('**/api/services?*', (route) => route.fulfill({ json: services }));
-  await page.route('**/api/tasks', (route) => route.fulfill({ json: tasks }));
-  // An older daemon lacks these routes, so the page computes the summary and the pages from all tasks.
-  await page.route('**/api/cluster/task-*', (route) => route.fulfill({ status: 404, json: {} }));
-  await page.route('**/api/problems', (route) => route.fulfill({ status: 404, json: {} }));
+  const sorted = tasks.toSorted(
+    (a, b) => Number(a.ServiceID.slice(1)) - Number(b.ServiceID.slice(1)),
+  );
+  await page.route('**/api/cluster/task-page?*', (route) => {
+    const query = new URL(route.request().url()).searchParams;
+    const offset = Number(query.get('offset'));
+    const Tasks = sorted.slice(offset, offset + Number(query.get('limit')));
+    return route.fulfill({ json: { All: tasks.length, Bad: 0, Busy: 0, Tasks } });
+  });
   await page.goto(server.url);
   const list = page.getByRole('listbox', { name: 'services' });
   await list.getByText('service-0', { exact: true }).waitFor();
   await page.getByText('10,000 / 10,000').first().waitFor();
-  await page.getByText('Unknown, because this manager runs a version before').waitFor();
   await list.focus();
   await page.keyboard.press('End');
   await list.getByText('service-999', { exact: true }).waitFor();

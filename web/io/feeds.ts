@@ -8,7 +8,7 @@ import { routesOf } from '../../shared/model/http/routes.ts';
 import { type EventRow, eventRow } from '../events.ts';
 import { type Cluster, clusterOf } from '../model.ts';
 import { containerRows, fileRows, networkRows, type ObjectRow } from '../objects.ts';
-import { ApiError, filtersQuery, get, jsonLines, stream } from './api.ts';
+import { filtersQuery, get, jsonLines, stream } from './api.ts';
 import { pause, poll, untilVisible } from './poll.ts';
 import { fetchTaskSummary } from './tasks.ts';
 
@@ -37,14 +37,14 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
     // The summary is read first, so that the nodes are at least as new as its version of them.
     const summary = await fetchTaskSummary(signal);
     const version = summary.NodesVersion;
-    const isSame = version !== undefined && version === known?.version;
+    const isSame = version === known?.version;
     return { summary, version, nodes: await fetchNodes(isSame ? known?.nodes : undefined, signal) };
   };
   const servicesAndPort = async () => {
     const services = await get<ServiceJson[]>('services?status=true', signal);
     const hasRoutes = services.some(({ Spec }) => routesOf(Spec.Labels ?? {}).length > 0);
     const ingress = hasRoutes
-      ? await get<{ HTTPSPort: number }>('cluster/ingress', signal).catch(ifOlderDaemon)
+      ? await get<{ HTTPSPort: number }>('cluster/ingress', signal)
       : undefined;
     return { services, httpsPort: ingress?.HTTPSPort };
   };
@@ -61,15 +61,15 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
         servicesAndPort(),
         summaryAndNodes(),
         get<AutoscalingJson[]>('autoscale', signal),
-        get<NodeLoadJson[]>('cluster/load', signal).catch(ifOlderDaemon),
-        get<ProblemsJson>('problems', signal).catch(ifOlderDaemon),
-        get<OperationJson[]>('cluster/operations', signal).catch(ifOlderDaemon),
+        get<NodeLoadJson[]>('cluster/load', signal),
+        get<ProblemsJson>('problems', signal),
+        get<OperationJson[]>('cluster/operations', signal),
       ]);
       known = { version, nodes };
       now = {
         cluster: clusterOf(services, nodes, summary, {
           loads,
-          problems: listed?.Problems,
+          problems: listed.Problems,
           operations,
           httpsPort,
         }),
@@ -85,7 +85,7 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
   poll(round, signal, changes);
 }
 
-type KnownNodes = Readonly<{ version: string | undefined; nodes: readonly NodeJson[] }>;
+type KnownNodes = Readonly<{ version: string; nodes: readonly NodeJson[] }>;
 
 /**
  * Returns all nodes. If the stored nodes are `unchanged`, fetches only the managers, because their leadership and
@@ -99,12 +99,6 @@ async function fetchNodes(
   const id = unchanged.filter(({ ManagerStatus }) => ManagerStatus).map(({ ID }) => ID);
   const managers = await get<NodeJson[]>(`nodes?${filtersQuery({ id })}`, signal);
   return unchanged.map((node) => managers.find(({ ID }) => ID === node.ID) ?? node);
-}
-
-/** Returns undefined for a 404, because `shoal dashboard` may be connected to an older daemon. */
-function ifOlderDaemon(error: unknown): undefined {
-  if (error instanceof ApiError && error.status === 404) return undefined;
-  throw error;
 }
 
 export function watchScaling(

@@ -1,4 +1,4 @@
-// The two ways to read logs: the search across nodes, and Docker's routes.
+// The two ways to read logs: the search across nodes, and Docker's route for a standalone container.
 
 import type { TaskLogLineJson } from '../../shared/docker/api/task-logs.ts';
 import { LogReader } from '../log-frames.ts';
@@ -15,13 +15,10 @@ type LogRequest = LogFilter &
 
 export type LogBatch = Readonly<{ lines: readonly LogLine[]; warnings: readonly string[] }>;
 
-/** The search cannot read all logs, because a node runs an older version. */
-export class NoSearchError extends Error {}
-
 /** The search sends a heartbeat every 5 s. Without one, the connection is presumed broken. */
 const MAX_SILENCE_MS = 60_000;
 
-/** Searches the logs of running and ended tasks on all nodes. Throws `NoSearchError`. */
+/** Searches the logs of running and ended tasks on all nodes. */
 export async function* searchLogs(
   request: LogRequest,
   signal: AbortSignal,
@@ -42,7 +39,6 @@ export async function* searchLogs(
     const warnings: string[] = [];
     for (const entry of entries) {
       if ('Warning' in entry) {
-        if (entry.Outdated) throw new NoSearchError(entry.Warning);
         // The page offers only tasks that have existed, including those that have left the task history.
         if (!(entry.NotFound && selectsTask)) warnings.push(entry.Warning);
         continue;
@@ -67,66 +63,50 @@ async function* readEntries(path: string, signal: AbortSignal): AsyncGenerator<T
       timer = setTimeout(onSilence, MAX_SILENCE_MS);
       yield entries;
     }
-  } catch (error) {
-    const isMissing = error instanceof ApiError && error.status === 404;
-    throw isMissing ? new NoSearchError('the manager runs an older version') : error;
   } finally {
     clearTimeout(timer);
     stop.abort();
   }
 }
 
-/** Docker's routes cannot search, so the page filters this many lines of each task. */
+/** Docker's route cannot search, so the page filters this many lines. */
 const MAX_FILTERED_LINES = 10_000;
 
-/**
- * Reads logs through Docker's routes, and filters them here. The services of a stack are read one after the other,
- * because browsers limit the connections to a host. A stack therefore cannot be followed.
- */
-export async function* readDockerLogs(
+/** Reads the log of a standalone container through Docker's route, and filters it here. */
+export async function* readContainerLog(
   request: LogRequest,
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch> {
-  const { source, text, since, until, taskId, follows } = request;
-  const isLimited = request.tail !== undefined && (text !== '' || until !== '' || taskId !== '');
+  const { source, text, since, until, follows } = request;
+  const isLimited = request.tail !== undefined && (text !== '' || until !== '');
   if (isLimited) {
     const count = MAX_FILTERED_LINES.toLocaleString('en');
     yield {
       lines: [],
-      warnings: [`Only the newest ${count} lines of each container are searched.`],
+      warnings: [`Only the newest ${count} lines of the container are searched.`],
     };
   }
   const query = queryOf({
-    ...{
-      stdout: '1',
-      stderr: '1',
-      timestamps: '1',
-      details: source.kind === 'container' ? '' : '1',
-    },
+    stdout: '1',
+    stderr: '1',
+    timestamps: '1',
     since: since && String(Math.floor(Date.parse(since) / 1000)),
     tail: String(isLimited ? MAX_FILTERED_LINES : (request.tail ?? 'all')),
     follow: follows ? '1' : '',
   });
   const wanted = text.toLowerCase();
   const isWanted = (line: LogLine) =>
-    (taskId === '' || line.taskId === taskId) &&
     (until === '' || Date.parse(line.at) <= Date.parse(until)) &&
     line.text.toLowerCase().includes(wanted);
-  const [kind, names] =
-    source.kind === 'stack' ? ['service', source.services] : [source.kind, [source.name]];
-  for (const name of names) {
-    const { type, chunks } = await stream(`${kind}s/${name}/logs?${query}`, signal);
-    const reader = new LogReader(type.includes('multiplexed'));
-    for await (const chunk of chunks) {
-      const read = reader
-        .push(chunk)
-        .map((line) => ({ ...line, node: '', label: taskLabel(source, name, '', line.taskId) }));
-      // Only the daemon's own messages, such as the list of unavailable nodes, have no time.
-      const warnings = read
-        .filter((line) => line.at === '' && line.text !== '')
-        .map((line) => line.text);
-      yield { lines: read.filter((line) => line.at !== '' && isWanted(line)), warnings };
-    }
+  const { type, chunks } = await stream(`containers/${source.name}/logs?${query}`, signal);
+  const reader = new LogReader(type.includes('multiplexed'));
+  for await (const chunk of chunks) {
+    const read = reader.push(chunk).map((line) => ({ ...line, taskId: '', node: '', label: '' }));
+    // Only the daemon's own messages have no time.
+    const warnings = read
+      .filter((line) => line.at === '' && line.text !== '')
+      .map((line) => line.text);
+    yield { lines: read.filter((line) => line.at !== '' && isWanted(line)), warnings };
   }
 }
 

@@ -8,7 +8,7 @@ import {
   MAX_SHOWN_LINES,
 } from '../log-lines.ts';
 import { follow } from './feeds.ts';
-import { type LogBatch, NoSearchError, readDockerLogs, searchLogs } from './log-requests.ts';
+import { type LogBatch, readContainerLog, searchLogs } from './log-requests.ts';
 
 export type LogState = Readonly<{
   /** `searching` lasts until all nodes have responded or failed. Before then, a lack of lines means nothing. */
@@ -56,8 +56,8 @@ export function watchLogs(
       if (!signal.aborted) onUpdate(state);
     }, RENDER_INTERVAL_MS);
   };
-  let reader = source.kind === 'container' ? readDockerLogs : searchLogs;
-  let window = new LogWindow();
+  const reader = source.kind === 'container' ? readContainerLog : searchLogs;
+  const window = new LogWindow();
   let requestedAtMs = 0;
   const read = async (follows: boolean, stop: AbortSignal) => {
     const isResumed = follows && reader === searchLogs;
@@ -75,19 +75,11 @@ export function watchLogs(
     requestedAtMs = startMs;
   };
   const round = async (stop: AbortSignal): Promise<void> => {
-    try {
-      if (state.phase === 'searching') await read(false, stop);
-      const canFollow = filter.until === '' && (reader === searchLogs || source.kind !== 'stack');
-      update({ phase: canFollow ? 'following' : 'done', problem: '' });
-      if (canFollow) await read(true, stop);
-      else finished.abort();
-    } catch (error) {
-      if (!(error instanceof NoSearchError)) throw error;
-      reader = readDockerLogs;
-      window = new LogWindow();
-      update({ ...SEARCHING, warnings: [fallbackWarning(error)] });
-      await round(stop);
-    }
+    if (state.phase === 'searching') await read(false, stop);
+    const canFollow = filter.until === '';
+    update({ phase: canFollow ? 'following' : 'done', problem: '' });
+    if (canFollow) await read(true, stop);
+    else finished.abort();
   };
   void follow(round, AbortSignal.any([signal, finished.signal]), (problem) => update({ problem }));
 }
@@ -96,10 +88,6 @@ export function watchLogs(
 function resumeTime({ since }: LogFilter, requestedAtMs: number): string {
   const fromMs = requestedAtMs - OVERLAP_MS;
   return Date.parse(since) > fromMs ? since : `${Math.ceil((Date.now() - fromMs) / 1000)}s`;
-}
-
-function fallbackWarning({ message }: NoSearchError): string {
-  return `Only tasks in the task history are shown until all nodes are upgraded (${message}).`;
 }
 
 /** The page holds a download in memory. */
@@ -114,11 +102,8 @@ export async function downloadLogs(
   signal: AbortSignal,
 ): Promise<readonly string[]> {
   const request = { ...filter, source, tail: undefined, follows: false };
-  const reader = source.kind === 'container' ? readDockerLogs : searchLogs;
-  const { lines, warnings } = await collect(reader(request, signal), []).catch((error: unknown) => {
-    if (!(error instanceof NoSearchError)) throw error;
-    return collect(readDockerLogs(request, signal), [fallbackWarning(error)]);
-  });
+  const reader = source.kind === 'container' ? readContainerLog : searchLogs;
+  const { lines, warnings } = await collect(reader(request, signal));
   const parts = [...warnings.map((text) => `# ${text}\n`), ...lines.toSorted(byTime).map(fileLine)];
   const link = document.createElement('a');
   link.href = URL.createObjectURL(new Blob(parts, { type: 'text/plain' }));
@@ -128,7 +113,8 @@ export async function downloadLogs(
   return warnings;
 }
 
-async function collect(batches: AsyncIterable<LogBatch>, warnings: string[]): Promise<LogBatch> {
+async function collect(batches: AsyncIterable<LogBatch>): Promise<LogBatch> {
+  const warnings: string[] = [];
   const lines: LogLine[] = [];
   let characters = 0;
   for await (const batch of batches) {

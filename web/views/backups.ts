@@ -32,7 +32,7 @@ export function Backups({ shared }: Readonly<{ shared: ViewContext }>) {
     seesAll ? 'cluster/backup-schedule' : undefined,
   );
   const [progress, result, onRequested] = useRequest(backup);
-  const problems = backupProblems(cluster.problems ?? []);
+  const problems = backupProblems(cluster.problems);
   const isScheduled = backup !== undefined && backup.Target !== '';
   const scheduleDeniedReason =
     clusterDeniedReason(session.caller) ??

@@ -27,8 +27,7 @@ export function HttpRoutes({ shared }: Readonly<{ shared: ViewContext }>) {
   const polled = usePolled<RoutesJson>('routes');
   const { last: listed } = polled;
   const problem = outdatedText(polled);
-  // Only for an older daemon does the browser's clock replace the daemon's.
-  const nowMs = listed?.Now === undefined ? Date.now() : Date.parse(listed.Now);
+  const nowMs = listed === undefined ? 0 : Date.parse(listed.Now);
   const rows = httpRouteRows(
     listed?.Routes ?? [],
     faultsOf(cluster.problems),

@@ -82,7 +82,7 @@ export function matches(query: string, ...texts: readonly string[]): boolean {
 }
 
 function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
-  const { services, nodes, problems } = cluster;
+  const { services, nodes } = cluster;
   const sum = (of: (row: ServiceRow) => number) => services.reduce((all, row) => all + of(row), 0);
   const running = sum((row) => row.running);
   const wanted = sum((row) => row.expected);
@@ -109,10 +109,10 @@ function Tiles({ cluster }: Readonly<{ cluster: Cluster }>) {
     }),
     h(Tile, {
       label: 'Services with problems',
-      value: `${problems === undefined ? '?' : failing} / ${services.length.toLocaleString('en')}`,
+      value: `${failing} / ${services.length.toLocaleString('en')}`,
       share: services.length === 0 ? 0 : failing / services.length,
       isBad: failing > 0,
-      note: problems === undefined ? 'unknown' : failing > 0 ? 'listed first' : 'none',
+      note: failing > 0 ? 'listed first' : 'none',
     }),
     h(Tile, { label: `CPU ${cpus.basis}`, ...cpus, note: `of ${Math.round(cpus.all)} cores` }),
     h(Tile, {

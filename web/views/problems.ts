@@ -21,7 +21,7 @@ const MAX_ROWS = 100;
 export function Problems({ shared, isOutdated }: Props) {
   const { problems } = shared.cluster;
   const faults = faultsOf(problems);
-  const advice = problems?.filter(({ Severity }) => Severity === 'info') ?? [];
+  const advice = problems.filter(({ Severity }) => Severity === 'info');
   return h(
     Fragment,
     null,
@@ -29,7 +29,7 @@ export function Problems({ shared, isOutdated }: Props) {
       shared,
       title: 'Problems',
       listed: faults,
-      note: noteOf(problems && faults, isOutdated),
+      note: noteOf(faults, isOutdated),
     }),
     advice.length > 0 && h(ProblemPanel, { shared, title: 'Advice', listed: advice, note: '' }),
   );
@@ -84,10 +84,8 @@ export function Operations({
   );
 }
 
-/** `problems` is undefined if the manager's version is too old. */
-function noteOf(problems: readonly ProblemJson[] | undefined, isOutdated: boolean): string {
+function noteOf(problems: readonly ProblemJson[], isOutdated: boolean): string {
   if (isOutdated) return 'Unknown until the manager responds';
-  if (problems === undefined) return 'Unknown, because this manager runs a version before 0.4.0';
   return problems.length === 0 ? 'None' : '';
 }
 

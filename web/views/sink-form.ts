@@ -50,7 +50,6 @@ export function SinkForm({ onAdded, close }: Props) {
         to: to.value.split(/[\s,]+/).filter(Boolean),
       }),
       ...(user !== '' && { username: user }),
-      // The default is omitted, because a filter requires version 0.4.0.
       ...(hasMessages && severity.value !== 'warning' && { 'min-severity': severity.value }),
       ...(hasMessages && previews && { previews }),
     };

@@ -123,10 +123,7 @@ export function Stack({ stack, shared, tab, show, close }: Props) {
       {
         name: 'logs',
         label: 'Logs',
-        draw: () => {
-          const names = services.map((service) => service.name).sort();
-          return h(Logs, { source: { kind: 'stack', name, services: names } });
-        },
+        draw: () => h(Logs, { source: { kind: 'stack', name } }),
       },
       {
         name: 'releases',

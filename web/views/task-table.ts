@@ -1,5 +1,5 @@
 import { h } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { TaskFilter, TaskPage, TaskRow } from '../../shared/dashboard/tasks.ts';
 import { watchValue } from '../io/feeds.ts';
 import { fetchTaskPage } from '../io/tasks.ts';
@@ -21,13 +21,11 @@ export function TaskTable({ shared }: Readonly<{ shared: ViewContext }>) {
   const [filter, setFilter] = useState<TaskFilter>('all');
   const [offset, setOffset] = useState(0);
   const [loaded, setLoaded] = useState<Loaded>();
-  const latest = useRef(cluster);
-  latest.current = cluster;
   useEffect(() => {
     const stop = new AbortController();
     const request = { search: query, filter, offset, limit: LOADED_ROWS };
     watchValue(
-      () => fetchTaskPage(request, latest.current.nameOf, stop.signal),
+      () => fetchTaskPage(request, stop.signal),
       (page) => setLoaded({ ...page, filter, offset }),
       stop.signal,
     );

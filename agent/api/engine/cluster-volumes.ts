@@ -4,7 +4,6 @@
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
-import { isUnknownToRelease } from '../../../shared/reasons/legacy.ts';
 import { type Call, HttpError, type Reads } from '../http/http.ts';
 import type { EngineDeps } from './deps.ts';
 import { clusterVolumeJson } from './json/cluster-volume.ts';
@@ -155,7 +154,7 @@ export async function checkLocalVolumes(
   );
 }
 
-/** Returns undefined if this host is not a manager, the object does not exist, or the manager predates cluster volumes. */
+/** Returns undefined if this host is not a manager, or if the object does not exist. */
 async function read<T>(
   { access, clock, membership }: ClusterVolumeDeps,
   call: Call,
@@ -166,8 +165,7 @@ async function read<T>(
     try {
       return control && (await query(control, signal));
     } catch (error) {
-      const isUnknownKind = isUnknownToRelease('kind', messageOf(error));
-      if (isUnknownKind || (error instanceof HttpError && error.status === 404)) return undefined;
+      if (error instanceof HttpError && error.status === 404) return undefined;
       throw error;
     }
   };

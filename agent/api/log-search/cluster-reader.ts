@@ -1,6 +1,6 @@
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
-import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { withDeadline } from '../engine/routes/common.ts';
 import type { NodeLog } from './node-route.ts';
@@ -56,7 +56,6 @@ const RETRY_MS = 1_000;
 /** While entries of this size wait for the client, the nodes are not read. */
 const MAX_PENDING_BYTES = 16 << 20;
 const MAX_WARNINGS = 20_000;
-const TOO_OLD = 'the node runs an older version of Shoal: upgrade it';
 
 /** Merges the logs of the nodes for one client. */
 export class ClusterReader<Q extends LogRange, R, E extends Timed> {
@@ -190,12 +189,9 @@ export class ClusterReader<Q extends LogRange, R, E extends Timed> {
     } catch (error) {
       if (signal.aborted || !node.isRequired || this.#failed.has(node.id)) return;
       this.#failed.add(node.id);
-      const isOld = isShoalError(error, 'unimplemented');
-      const reason = isOld ? TOO_OLD : messageOf(error);
       this.#warnings.push({
-        Warning: `cannot read ${kind.subject} of node ${node.name}: ${reason}`,
+        Warning: `cannot read ${kind.subject} of node ${node.name}: ${messageOf(error)}`,
         Incomplete: true,
-        ...(isOld && { Outdated: true }),
       });
     } finally {
       stop.abort();

@@ -1,7 +1,7 @@
 // How a manager reads a log of a node. The response has one JSON record per line. An empty line shows that
 // the node is still searching or following, and the last line has the time at which another request can continue.
 
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 import type { Codec } from '../../../shared/json/codec.ts';
 import { isObject, parseJson } from '../../../shared/json/fields.ts';
@@ -60,7 +60,7 @@ async function* encode(records: Records<Timed>): AsyncGenerator<string> {
   }
 }
 
-/** Returns the log of another node. Reading it throws ShoalError `unimplemented` if the node does not serve it. */
+/** Returns the log of another node. */
 export function remoteLog<Q, R>(
   endpoint: NodeEndpoint<Q>,
   hosts: TaskHosts,
@@ -73,7 +73,6 @@ export function remoteLog<Q, R>(
       const body = JSON.stringify(endpoint.query.encode(query));
       const reply = await hosts.send(node, toRelayedCall(request, '', endpoint.path, body));
       const status = 'status' in reply ? reply.status : 0;
-      if (status === 404) throw new ShoalError('unimplemented', 'the node does not serve this log');
       if (reply.kind !== 'stream' || status !== 200) {
         throw new Error(`the node responded with status ${status}`);
       }

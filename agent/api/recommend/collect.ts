@@ -1,6 +1,6 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import type { Clock } from '../../../shared/clock.ts';
-import { isShoalError, messageOf } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type { UsageNode } from '../../../shared/gen/shoal/v1/advice.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import {
@@ -51,7 +51,7 @@ export type NodeUsage = Readonly<{ node: UsageNode; profiles: UsageProfiles; pro
 export type NodeResult<T> = Readonly<{ node: UsageNode; value?: T; problem?: string }>;
 
 /** A route that every node serves. `local` returns the response of this node. */
-type NodeRoute<T> = Readonly<{ path: string; shape: Shape; local: () => T; tooOld: string }>;
+type NodeRoute<T> = Readonly<{ path: string; shape: Shape; local: () => T }>;
 
 /** Requests the profiles of services from nodes. */
 export async function collectUsage(
@@ -64,7 +64,6 @@ export async function collectUsage(
     path: USAGE_PATH,
     shape: isProfiles,
     local: () => deps.usage.profiles(serviceIds),
-    tooOld: 'the node runs a version of Shoal that does not record usage',
   });
   return results.map(({ value = {}, ...result }) => ({ ...result, profiles: value }));
 }
@@ -80,7 +79,6 @@ export function collectCurrentUsage(
     path: CURRENT_USAGE_PATH,
     shape: TASK_USAGES,
     local: () => deps.usage.current(serviceIds),
-    tooOld: 'the node runs a version of Shoal before 0.4.0',
   });
 }
 
@@ -97,7 +95,6 @@ export function collectHistory(
     path: HISTORY_PATH,
     shape: isNodeHistory,
     local: () => deps.usage.history(query),
-    tooOld: 'the node runs a version of Shoal before 0.6.0',
   });
 }
 
@@ -127,16 +124,13 @@ function collect<T>(
         );
         return { node, value };
       } catch (error) {
-        return {
-          node,
-          problem: isShoalError(error, 'unimplemented') ? route.tooOld : messageOf(error),
-        };
+        return { node, problem: messageOf(error) };
       }
     }),
   );
 }
 
-async function valueIn<T>(reply: Reply, { shape, tooOld }: NodeRoute<T>): Promise<T> {
+async function valueIn<T>(reply: Reply, { shape }: NodeRoute<T>): Promise<T> {
   if (reply.kind !== 'stream') throw new Error('the node returned no usage');
   const parts: Uint8Array[] = [];
   let sizeBytes = 0;
@@ -146,7 +140,6 @@ async function valueIn<T>(reply: Reply, { shape, tooOld }: NodeRoute<T>): Promis
     if (sizeBytes > MAX_RESPONSE_BYTES) throw new Error("the node's response is too large");
     parts.push(part);
   }
-  if (reply.status === 404) throw new Error(tooOld);
   if (reply.status !== 200) throw new Error(`the node responded with status ${reply.status}`);
   const value = parseJson(Buffer.concat(parts).toString());
   if (!shape(value)) throw new Error("the node's response is malformed");

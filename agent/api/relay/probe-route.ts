@@ -34,8 +34,7 @@ export function probeRoutes({ runtime, throughProxy, inNamespaceOf }: ProbeRoute
     const response = await (id === null
       ? throughProxy(probe, signal, timeoutMs)
       : inNamespaceOf(await pidOf(id), probe, signal, timeoutMs));
-    // A leader before version 0.6.0 sends no timeout, and expects only the status.
-    return json(timeout === null ? response.status : probeResponseJson.encode(response));
+    return json(probeResponseJson.encode(response));
   };
   return [[`POST ${ROUTE_PROBE_PATH}`, handle]];
 }

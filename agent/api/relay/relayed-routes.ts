@@ -29,7 +29,7 @@ export type RelayedCall = Readonly<{
 
 /** Sends calls to other hosts in the cluster. */
 export interface TaskHosts {
-  /** Throws ShoalError `unavailable` if the host is unreachable, or `unimplemented` if it runs an older version. */
+  /** Throws ShoalError `unavailable` if the host is unreachable. */
   send(location: TaskContainer, call: RelayedCall): Promise<Reply>;
 }
 
@@ -147,10 +147,8 @@ function withoutLocation(
   error: unknown,
 ): undefined {
   if (isShoalError(error, 'not-found')) return;
-  // A manager process from an older release can still be running after an upgrade, and does not support this call.
-  const isOld = isShoalError(error, 'unimplemented');
   const isNeeded = here === undefined && action !== '';
-  if (!isOld && (isNeeded || isShoalError(error, 'permission-denied'))) throw error;
+  if (isNeeded || isShoalError(error, 'permission-denied')) throw error;
   if (here === undefined) return;
   log.warn('failed to record a task operation in the audit log', {
     action,

@@ -1,10 +1,9 @@
-import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { denialReason } from '../../../shared/access/can.ts';
 import type { TaskContainer } from '../../../shared/gen/shoal/v1/control.ts';
 import { usesHosts } from '../engine/permissions.ts';
 import type { ControlClient } from '../engine/types.ts';
 import type { Call, Handler, Reply } from '../http/http.ts';
-import { HttpError, isTrue } from '../http/http.ts';
+import { HttpError } from '../http/http.ts';
 import type { Route } from '../http/router.ts';
 import { type RelayDeps, toRelayedCall } from './relayed-routes.ts';
 
@@ -58,16 +57,6 @@ async function atNode(
   const location: TaskContainer = await manager.findVolumeHost(request, given.signal);
   const call = pattern === REMOVAL ? asOwner(given) : given;
   if (location.nodeId === nodeId()) return handler(call);
-  if (pattern === REMOVAL && isTrue(call.query.get('unused'))) {
-    // A node before 0.4.0 ignores this parameter.
-    const filter = { volume, nodeId: location.nodeId };
-    const found = await control(SOCKET_CALLER)?.listVolumeLocations(filter, call.signal);
-    if (found?.locations.some(({ services }) => services.length > 0))
-      throw new HttpError(
-        409,
-        `volume ${volume} is in use by a service: remove the service or the mount first`,
-      );
-  }
   const path = call.path.replace(/^\/nodes\/[^/]+/, '');
   const body = pattern.startsWith('POST ') ? call.body : undefined;
   return hosts.send(location, toRelayedCall(call, pattern, path, body));

@@ -113,7 +113,7 @@ export function logFilter({
   const [readable, hidden] = [new Set(access?.readable), new Set(access?.hidden)];
   const isAllowed = ({ serviceId, serviceName: name, serviceLabels: labels }: TaskLog) => {
     if (access === undefined || readable.has(serviceId)) return true;
-    // An older manager does not send the limits, and an empty scope would include everything.
+    // An empty scope would include everything.
     return (
       !hidden.has(serviceId) &&
       access.limits.length > 0 &&

@@ -21,7 +21,7 @@ export interface NodeTaskLogs extends NodeLog<TaskLogQuery, TaskLogRecord> {
 type Deps = MergedRouteDeps & Readonly<{ taskLogs: NodeTaskLogs }>;
 
 const ENDPOINT: NodeEndpoint<TaskLogQuery> = { path: '/task-logs', query: taskLogQueryJson };
-/** An older node would ignore `exclude`. It does not serve this path, so the search reports the node as outdated. */
+/** Version 0.7.0 sends the searches with `exclude` to this path. */
 const EXCLUDING_ENDPOINT: NodeEndpoint<TaskLogQuery> = {
   ...ENDPOINT,
   path: '/task-logs/excluding',

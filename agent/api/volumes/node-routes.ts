@@ -38,7 +38,7 @@ import { withKeepAlive } from './keep-alive.ts';
 export const VOLUME_RESTORE_PATH = '/volume-restore';
 
 const LEADER_WITH_LEASE: ReceiverLimits = { pausedMs: BACKUP_LEASE_MS, copiedMs: 60_000 };
-/** A leader of 0.2.0 has no lease, and is silent while it uploads a part. */
+/** A backup without a pause has no lease, and the leader is silent while it uploads a part. */
 const LEADER_WITHOUT_LEASE: ReceiverLimits = { pausedMs: LONGEST_PAUSE_MS, copiedMs: 900_000 };
 /** The containers are paused during a restore, so they must not wait long for a sender that is gone. */
 const MIN_RESTORE_THROUGHPUT = { withinMs: 30_000, leastBytes: 1 };

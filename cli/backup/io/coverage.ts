@@ -7,13 +7,10 @@ import type { Engine } from '../../engine/io/engine.ts';
  * too, so a failure is returned as a warning, without volumes and without `HostPaths`.
  */
 export async function readCoverage(engine: Pick<Engine, 'get'>): Promise<VolumeOverviewJson> {
-  let problem = 'the manager runs an older version of Shoal';
   try {
-    const found = await engine.get<VolumeOverviewJson>('/cluster/volumes?backups=1&skipSizes=1');
-    if (found.HostPaths !== undefined) return found;
+    return await engine.get<VolumeOverviewJson>('/cluster/volumes?backups=1&skipSizes=1');
   } catch (error) {
-    problem = messageOf(error);
+    const warning = `cannot determine which volumes are backed up: ${messageOf(error)}`;
+    return { NodeID: '', Volumes: [], Warnings: [warning] };
   }
-  const warning = `cannot determine which volumes are backed up: ${problem}`;
-  return { NodeID: '', Volumes: [], Warnings: [warning] };
 }

@@ -19,7 +19,7 @@ import { OutageError } from '../../follow/io/follow.ts';
 import { clearProgress, progressLogger, showBytes, warn } from '../../output/io/output.ts';
 import { servicesIn } from '../../project/stack-name.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
-import { explainOldVersion, replaceContent } from '../../volume/io/replace.ts';
+import { replaceContent } from '../../volume/io/replace.ts';
 import { pathAt } from '../../volume/io/volume-file.ts';
 import { findNode } from '../../volume/volume-move.ts';
 import { contentText, type VolumeRestore } from '../restore-plan.ts';
@@ -48,7 +48,6 @@ export async function restoreInPlace(
           Volume: volume ?? currentName(records, backup.volume),
           Node: node,
         }));
-  if (own !== undefined) await engine.get('/cluster/volume-replacements').catch(explainOldVersion);
   const planned = await reviewRestore(engine, wanted, options, true);
   // The result lists the volumes in the order of the request. Several nodes can have a volume with the same name.
   const describe = (index: number) => {
@@ -88,7 +87,7 @@ async function planStack(
   stack: string,
   { node, own }: ReplaceOptions,
 ): Promise<VolumeRestore[]> {
-  const listed = () => engine.get<StoredBackupJson[]>('/cluster/backups').catch(explainOldVersion);
+  const listed = () => engine.get<StoredBackupJson[]>('/cluster/backups');
   const [names, services, { Volumes: rows, HostPaths, Warnings }, locations, nodes] =
     await Promise.all([
       own?.source.list() ?? listed().then((all) => all.map(({ Name }) => Name)),

@@ -9,7 +9,6 @@ import { type Engine, EngineError, NotManagerError } from '../../engine/io/engin
 import { hostnameOf } from '../../output/hostname.ts';
 import { printNote, warn } from '../../output/io/output.ts';
 import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
-import { explainOldVersion } from '../../volume/io/replace.ts';
 import {
   affectedServices,
   foreignRestores,
@@ -67,16 +66,16 @@ export async function reviewRestore(
   return restores;
 }
 
-/** Returns the time in the header of a backup, or undefined if the leader is too old to report it. */
+/** Returns the time in the header of a backup, or undefined if the leader does not list the backup. */
 export async function copyTimeOf(
   engine: Engine,
   { name, volume }: NamedBackup,
   own: ReviewOptions['own'],
 ): Promise<number | undefined> {
   if (own === undefined) {
-    const listed = await engine
-      .get<StoredBackupJson[]>(`/cluster/backups?${new URLSearchParams({ volume, backup: name })}`)
-      .catch(explainOldVersion);
+    const listed = await engine.get<StoredBackupJson[]>(
+      `/cluster/backups?${new URLSearchParams({ volume, backup: name })}`,
+    );
     const { CopiedAt } = listed.find(({ Name }) => Name === name) ?? {};
     return CopiedAt === undefined ? undefined : Date.parse(CopiedAt);
   }

@@ -18,7 +18,7 @@ export async function runBackup(
   isNewTarget = false,
 ): Promise<BackupJson> {
   const { Requests: last } = await repeat(() => engine.get<BackupJson>(path), OPERATION);
-  const query = last === undefined ? '' : `?after=${last}${isNewTarget ? '&newTarget=1' : ''}`;
+  const query = `?after=${last}${isNewTarget ? '&newTarget=1' : ''}`;
   const request = () => engine.post<{ Requests: number }>(`${path}/run${query}`);
   const { Requests } = await repeat(request, OPERATION);
   let endMs = performance.now() + TIMEOUT_MS;

@@ -170,6 +170,8 @@ function describeLostSeries(
     OtherNodeKeys: withState.filter(({ dataKey }) => dataKey === '').map(({ nodeKey }) => nodeKey),
     OtherDataKeys: records.filter((record) => record !== own).map(dataKeyOf),
     LeftNodeKeys: [],
+    MovedNodeKeys: [],
+    Abandoned: [],
     ...(own?.wasReplicated && { WasReplicated: true }),
   };
 }

@@ -1,19 +1,15 @@
-import type { InfoJson } from '../../../shared/docker/api/engine.ts';
 import { CLUSTER_HEADER, type DaemonIdentity } from '../../../shared/docker/api/identity.ts';
 import { messageOf } from '../../../shared/errors.ts';
-import { parseJson } from '../../../shared/json/fields.ts';
 import {
   type ClusterTie,
-  identityOfInfo,
   isForeign,
   type OtherClusterError,
   otherClusterError,
 } from '../cluster-tie.ts';
-import { type Connection, NoDaemonError, PROBE_TIMEOUT_MS } from './connection.ts';
+import { type Connection, NoDaemonError } from './connection.ts';
 import type { Context } from './contexts.ts';
-import { recordGreeting } from './daemon-version.ts';
+import { checkBeforeWrite, recordGreeting } from './daemon-version.ts';
 import type { Contact } from './learn-cluster.ts';
-import { query } from './ping.ts';
 
 type Warn = (text: string) => void;
 
@@ -27,8 +23,6 @@ export class ContextGuard {
   #tie: ClusterTie | undefined;
   readonly #seen = new Map<string, DaemonIdentity>();
   readonly #activeManagers = new Set<string>();
-  /** The connections to older daemons, which do not check requests. */
-  readonly #unenforced = new WeakSet<Connection>();
   #hasLearned = false;
   /** Whether the command has replaced the context's cluster. */
   #hasMoved = false;
@@ -58,16 +52,11 @@ export class ContextGuard {
     });
     recordGreeting(connection, greeting);
     const { swarmState, identity } = greeting;
-    if (identity === undefined) this.#unenforced.add(connection);
+    // The refusal of an outdated daemon is more useful than the error for its missing identity.
+    if (identity === undefined && this.#tie) await checkBeforeWrite(url, connection);
     if (swarmState === 'active/manager') this.#activeManagers.add(url);
-    this.#verify(url, connection, identity ?? (await this.#identityOfOlder(url, connection)));
+    this.#verify(url, connection, identity);
     return swarmState;
-  }
-
-  /** Repeats the check for an older daemon. Call it before each request that changes something. */
-  async recheck(url: string, connection: Connection): Promise<void> {
-    if (this.#tie === undefined || !this.#unenforced.has(connection)) return;
-    this.#verify(url, connection, await this.#identityOfOlder(url, connection));
   }
 
   /** Returns the error for a daemon that is in `cluster`, or undefined if the context has no cluster. */
@@ -127,25 +116,16 @@ export class ContextGuard {
   }
 
   #verify(url: string, connection: Connection, daemon: DaemonIdentity | undefined): void {
-    if (daemon === undefined) return;
+    if (daemon === undefined) {
+      if (this.#tie === undefined) return;
+      connection.close();
+      throw new NoDaemonError(
+        `the daemon at ${url} does not report its cluster: check that the address is that of a Shoal host`,
+      );
+    }
     this.#seen.set(url, daemon);
     if (this.#tie === undefined || !isForeign(this.#tie, daemon)) return;
     connection.close();
     throw otherClusterError(this.#context.name, this.#tie, url, daemon.cluster);
-  }
-
-  /** A failure matters only if there is a cluster to compare with. Otherwise the command's own request reports it. */
-  async #identityOfOlder(url: string, connection: Connection): Promise<DaemonIdentity | undefined> {
-    try {
-      const { status, text } = await query(connection, '/info', PROBE_TIMEOUT_MS);
-      const body = parseJson(text) as Partial<InfoJson & { message: string }> | undefined;
-      if (status === 200 && body) return identityOfInfo(body);
-      throw new Error(body?.message ?? `HTTP status ${status}`);
-    } catch (cause) {
-      if (this.#tie === undefined) return undefined;
-      connection.close();
-      const message = `cannot check the cluster of the daemon at ${url}: ${messageOf(cause)}`;
-      throw new NoDaemonError(message, { cause });
-    }
   }
 }

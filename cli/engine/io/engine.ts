@@ -88,7 +88,7 @@ export function isNotFound(error: unknown): error is EngineError {
 }
 
 /** Reports whether the daemon has no route for the request, which means that its version is older than the client's. */
-export function isUnknownRoute(error: unknown): boolean {
+function isUnknownRoute(error: unknown): boolean {
   return isNotFound(error) && isOutsideError('no-route', error.message);
 }
 
@@ -404,12 +404,6 @@ export class Engine {
       throw this.#afterContact(error);
     });
     const { url } = this;
-    const { guard } = this.#connector.destination;
-    if (method !== 'GET' && method !== 'HEAD') {
-      await guard?.recheck(url, connection).catch((error: unknown) => {
-        throw this.#refused(error, url);
-      });
-    }
     const isShoal = this.#api === API;
     if (isShoal && method !== 'GET' && method !== 'HEAD') await checkBeforeWrite(url, connection);
     const [silent, ended] = [new AbortController(), new AbortController()];
@@ -438,6 +432,7 @@ export class Engine {
       });
       const { upgraded, body } = response;
       const cluster = String(response.headers[CLUSTER_HEADER] ?? '');
+      const { guard } = this.#connector.destination;
       const refusal = response.status === MISDIRECTED && guard?.refusal(url, cluster);
       if (refusal) {
         body.destroy();
@@ -462,7 +457,7 @@ export class Engine {
     return { ...connection.headers, ...this.#connector.destination.guard?.headers };
   }
 
-  /** Returns the error for a request that was not applied, because the daemon's cluster is another one or is unknown. */
+  /** Returns the error for a request that was not applied, because the daemon is in another cluster. */
   #refused(error: unknown, url: string): unknown {
     if (error instanceof OtherClusterError && this.#connector.canFailOver)
       return new DaemonGoneError(`${url} has joined another cluster`, { cause: error });

@@ -146,9 +146,7 @@ async function fetchRoot(url: string, server: Server, pin: string, warn: Warn): 
   });
   if (status !== 200) {
     const reason =
-      status === 503
-        ? 'its manager is not ready'
-        : 'the host must be a manager with Shoal 0.3.0 or later';
+      status === 503 ? 'its manager is not ready' : 'the host must be a manager of a Shoal cluster';
     throw unreachable(url, `HTTP status ${status}: ${reason}`);
   }
   const roots = fromPem('CERTIFICATE', text).map((bytes) => toPem('CERTIFICATE', bytes));

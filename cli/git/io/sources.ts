@@ -3,7 +3,7 @@
 import type { GitSourceJson } from '../../../shared/docker/api/git.ts';
 import { commitName, isSettled, shortCommit, sourceSummary } from '../../../shared/git/text.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
-import { type Engine, isUnknownRoute } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { printLine, printNote } from '../../output/io/output.ts';
@@ -11,26 +11,18 @@ import { asText, commitLines, newLines } from '../text.ts';
 
 export const gitPath = (stack: string): string => `${stackPath(stack)}/git`;
 
-/** Replaces the error of a daemon that is too old. */
-export function ifGitUnsupported(error: unknown): never {
-  if (!isUnknownRoute(error)) throw error;
-  throw new Error('deployment from Git requires Shoal 0.7.0 on all managers: upgrade them first', {
-    cause: error,
-  });
-}
-
 export function listSources(engine: Engine): Promise<GitSourceJson[]> {
-  return engine.get<GitSourceJson[]>('/git').catch(ifGitUnsupported);
+  return engine.get<GitSourceJson[]>('/git');
 }
 
 export function readSource(engine: Engine, stack: string): Promise<GitSourceJson> {
-  return engine.get<GitSourceJson>(gitPath(stack)).catch(ifGitUnsupported);
+  return engine.get<GitSourceJson>(gitPath(stack));
 }
 
 /** Sends a request that does no harm if a lost response causes it to be sent again. */
 export function postGit<T = GitSourceJson>(engine: Engine, path: string, body = {}): Promise<T> {
   const send = () => engine.post<T>(path, body);
-  return repeat(send, { signal: engine.signal }).catch(ifGitUnsupported);
+  return repeat(send, { signal: engine.signal });
 }
 
 export function changeSource(

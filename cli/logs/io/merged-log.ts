@@ -1,10 +1,9 @@
 import type { LogWarningJson } from '../../../shared/docker/api/merged-log.ts';
 import { parseSignedDuration } from '../../../shared/docker/duration.ts';
-import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { apiTime } from '../../command-line/time-flag.ts';
 import { ConnectionLostError } from '../../engine/io/connection.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { OVERLAP_MS, recordTime } from '../../follow/delivered.ts';
 import { followStream } from '../../follow/io/follow-stream.ts';
 import { exitWith, printBatch, warn } from '../../output/io/output.ts';
@@ -24,8 +23,6 @@ export type MergedLog<E> = Readonly<{
   subject: string;
   /** The path of the request, with the parameters other than the range. */
   path: string;
-  /** The error for a daemon that lacks the route. */
-  unsupported: string;
   /** Recognizes the entries that an earlier response had. `rewind` is called before each request. */
   seen: Readonly<{ rewind(): void; isNew(entry: E): boolean }>;
   format(entry: E, json: string): string;
@@ -44,13 +41,8 @@ export async function printMergedLog<E extends Timed>(
   });
   const path = (startMs?: number) => printer.nextPath(startMs);
   const read = (response: AsyncIterable<Uint8Array>) => printer.print(response);
-  try {
-    if (range.follow) await followStream(engine, { subject: log.subject, path, read });
-    else await read(await engine.stream(path()));
-  } catch (error) {
-    const isOld = error instanceof EngineError && isOutsideError('no-route', error.message);
-    throw isOld ? new Error(log.unsupported) : error;
-  }
+  if (range.follow) await followStream(engine, { subject: log.subject, path, read });
+  else await read(await engine.stream(path()));
   if (printer.hasFailed) exitWith(1);
 }
 

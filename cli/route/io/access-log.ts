@@ -18,7 +18,6 @@ export function printAccessLog(engine: Engine, options: AccessLogOptions): Promi
   const log: MergedLog<AccessEntryJson> = {
     subject: 'the access log',
     path: `/routes/logs?filters=${options.filters}`,
-    unsupported: 'this daemon has no access log: upgrade it',
     seen: {
       rewind: () => delivered.rewind(''),
       isNew: ({ Node, Time }) => delivered.skip(Node, Time, 1) === 0,

@@ -44,10 +44,6 @@ export async function rebalanceAll(
   let left = budget;
   for (;;) {
     const imbalances = await readImbalances(engine, true);
-    if (imbalances === undefined)
-      throw new Error(
-        'cannot rebalance all services, because this manager runs a version before 0.6.0: name the services, or upgrade it',
-      );
     const next = imbalances.find(({ ServiceID }) => !skipped.has(ServiceID));
     if (next === undefined) break;
     if (left === 0) return printLine(budgetText(budget));

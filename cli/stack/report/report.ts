@@ -86,7 +86,7 @@ async function printUrls(
   verdict: VerdictJson | undefined,
 ): Promise<void> {
   try {
-    const [services, losses = [], httpsPort, managers] = await Promise.all([
+    const [services, losses, httpsPort, managers] = await Promise.all([
       engine.get<ServiceJson[]>('/services', { label: [`${STACK_LABEL}=${stack}`] }),
       readServerLoss(engine, stack),
       readHttpsPort(engine),

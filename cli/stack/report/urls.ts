@@ -8,8 +8,8 @@ import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 
 /** The parts of a URL that depend on the cluster. */
 export type UrlBase = Readonly<{
-  /** The HTTPS port of the proxies. If it is unknown, routes have no URLs. */
-  httpsPort: number | undefined;
+  /** The HTTPS port of the proxies. */
+  httpsPort: number;
   /** The address of a node that is ready. Every node serves the ports that are published in ingress mode. */
   nodeAddress: string | undefined;
 }>;
@@ -81,7 +81,6 @@ export function readyAddress(nodes: readonly NodeJson[]): string | undefined {
 }
 
 function routeUrls({ hosts, path }: HttpRoute, { httpsPort }: UrlBase): string[] {
-  if (httpsPort === undefined) return [];
   return hosts.map((host) => routeUrl(host, path, httpsPort));
 }
 

@@ -4,10 +4,12 @@ import { PORT_TIMEOUT_MS, PROBE_TIMEOUT_MS } from '../../../shared/model/http/pr
 import { printable } from '../../../shared/text/text.ts';
 import type { Address } from './urls.ts';
 
+export type VisitedRoutes = Pick<RoutesJson, 'Routes' | 'Visits'>;
+
 /** Returns an address with the result of its visit, such as `https://shop.test  200 "Shop"`. */
 export function addressLine(
   address: Address,
-  routes: RoutesJson | undefined,
+  routes: VisitedRoutes | undefined,
   verdict?: VerdictJson,
 ): string {
   const visit = routes?.Visits?.find((one) => isVisitOf(one, address));
@@ -20,7 +22,7 @@ export function addressLine(
 
 function unvisitedText(
   { serviceId, serviceName, route, publishedPort }: Address,
-  routes: RoutesJson | undefined,
+  routes: VisitedRoutes | undefined,
   verdict: VerdictJson | undefined,
 ): string {
   if (route === undefined && publishedPort === undefined) return 'not checked';
@@ -38,7 +40,7 @@ function unvisitedText(
 }
 
 /** Returns what can keep a browser from a route. A visit goes directly to a task, so it needs neither DNS nor a certificate. */
-function caveatsOf({ serviceId, host }: Address, routes: RoutesJson | undefined): string[] {
+function caveatsOf({ serviceId, host }: Address, routes: VisitedRoutes | undefined): string[] {
   if (host === undefined) return [];
   const found = routes?.Routes.filter(({ ServiceID }) => ServiceID === serviceId)
     .flatMap(({ Hosts }) => Hosts)

@@ -142,8 +142,8 @@ async function updateBackupSchedule(
 ): Promise<boolean> {
   const path = '/cluster/backup-schedule';
   const schedule = await engine.get<Readonly<Record<string, unknown>>>(path).catch((error) => {
-    // Docker has no schedule, and not every user can read it. The managers keep a secret that the schedule uses.
-    if (error instanceof EngineError && [403, 404].includes(error.status)) return undefined;
+    // Not every user can read the schedule. The managers keep a secret that the schedule uses.
+    if (error instanceof EngineError && error.status === 403) return undefined;
     throw error;
   });
   if (!schedule?.Target) return false;

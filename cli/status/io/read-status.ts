@@ -6,7 +6,6 @@ import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import {
-  ifUnsupported,
   readHttpsPort,
   readImbalances,
   readProblems,
@@ -27,21 +26,19 @@ export async function readStatus(engine: Reader): Promise<StatusFacts> {
       return undefined;
     }),
   ]);
-  if (current !== undefined && problems?.Current !== false) return { ...current, problems };
+  if (current !== undefined && problems.Current) return { ...current, problems };
   const replica: Reader = {
     get: (path, filters) => engine.get(`${path}${path.includes('?') ? '&' : '?'}stale=1`, filters),
   };
   return { ...(await readObjects(replica, false)), problems };
 }
 
-/** Returns undefined if the stack or the cluster has no releases. */
+/** Returns undefined if the stack has no releases. */
 export async function readNewestRelease(
   engine: Reader,
   stack: string,
 ): Promise<ReleaseJson | undefined> {
-  return (
-    await engine.get<ReleaseJson[]>(`${stackPath(stack)}/releases`).catch(ifUnsupported)
-  )?.[0];
+  return (await engine.get<ReleaseJson[]>(`${stackPath(stack)}/releases`))[0];
 }
 
 /** Returns undefined if the manager has lost its leader. */
@@ -61,15 +58,11 @@ async function readObjects(
   const [nodes, services, operations, serverLoss, imbalances, git, httpsPort] = await Promise.all([
     engine.get<NodeJson[]>('/nodes'),
     engine.get<ServiceJson[]>('/services?status=true'),
-    engine.get<OperationJson[]>('/cluster/operations').catch(ifUnsupported),
+    engine.get<OperationJson[]>('/cluster/operations'),
     isCurrent ? readServerLoss(engine) : undefined,
     isCurrent ? readImbalances(engine) : undefined,
-    isCurrent ? engine.get<GitSourceJson[]>('/git').catch(ifUnsupported) : undefined,
-    readHttpsPort(engine).catch((error: unknown) => {
-      // Before 0.4.0, a manager needs a leader to return the ports of the proxies.
-      if (isCurrent || !isUnavailable(error)) throw error;
-      return undefined;
-    }),
+    isCurrent ? engine.get<GitSourceJson[]>('/git') : undefined,
+    readHttpsPort(engine),
   ]);
   const urlBase = { httpsPort, nodeAddress: readyAddress(nodes) };
   return { isCurrent, nodes, services, operations, serverLoss, imbalances, git, urlBase };

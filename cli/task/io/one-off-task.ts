@@ -2,8 +2,7 @@ import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts'
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { ONE_OFF_LEASE_MS } from '../../../shared/model/service/one-off.ts';
-import { isUnknownToRelease } from '../../../shared/reasons/legacy.ts';
-import { type Engine, EngineError, isNotFound, isUnknownRoute } from '../../engine/io/engine.ts';
+import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
 import { reasonPrinter } from '../../output/io/output.ts';
@@ -42,12 +41,7 @@ export class OneOffTask {
     const body = { ...request, ID: this.id };
     const path = `/services/${this.#service.ID}/run${query ? `?${new URLSearchParams(query)}` : ''}`;
     const send = () => this.#engine.post(path, body);
-    await repeat(send, { signal }).catch((error: unknown) => {
-      if (!isUnknownRoute(error) && !isUnknownToLeader(error)) throw error;
-      throw new Error(
-        'the managers cannot run one-off tasks, because one is older than 0.4.0: upgrade them with "shoal cluster upgrade"',
-      );
-    });
+    await repeat(send, { signal });
   }
 
   /** Waits until the task's container exists, and returns the container's ID. `endMs` is a time of `performance.now()`. */
@@ -92,9 +86,7 @@ export class OneOffTask {
 
   /** Requests that the task is stopped and removed. */
   async remove(): Promise<void> {
-    await this.#engine.remove(`/tasks/${this.id}`).catch((error: unknown) => {
-      if (!isUnknownToLeader(error)) ignoreNotFound(error);
-    });
+    await this.#engine.remove(`/tasks/${this.id}`).catch(ignoreNotFound);
   }
 
   failureText(reason: string): string {
@@ -133,11 +125,6 @@ export async function stopOneOffTask(engine: Engine, reference: string): Promise
 
 function readTask(engine: Engine, id: string): Promise<TaskJson | undefined> {
   return engine.get<TaskJson>(`/tasks/${id}`).catch(ignoreNotFound);
-}
-
-/** Reports whether the manager has forwarded the request to a leader that has no one-off tasks. */
-function isUnknownToLeader(error: unknown): boolean {
-  return error instanceof EngineError && isUnknownToRelease('method', error.message);
 }
 
 function ignoreNotFound(error: unknown): undefined {

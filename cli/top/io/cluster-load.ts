@@ -39,10 +39,10 @@ export async function clusterLoad(engine: Engine): Promise<Output> {
   return { json: load, text: loadText(load) };
 }
 
-/** Returns an empty list if the user lacks the permission, or if the manager's version lacks the route. */
+/** Returns an empty list if the user lacks the permission. */
 function optionalList<T>(engine: Engine, path: string): Promise<readonly T[]> {
   return engine.get<readonly T[]>(path).catch((error: unknown) => {
-    if (error instanceof EngineError && [403, 404, 501].includes(error.status)) return [];
+    if (error instanceof EngineError && error.status === 403) return [];
     throw error;
   });
 }

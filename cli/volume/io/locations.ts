@@ -29,8 +29,6 @@ export async function recordCopy(engine: Engine, volume: string, node?: string):
     if (isRecorded) return;
     warn(`running tasks use another copy of volume ${volume}: to switch to this one, ${advice}`);
   } catch (error) {
-    // Managers of an earlier release keep no records.
-    if ((await readLocations(engine, { volume }).catch(() => undefined))?.length === 0) return;
     warn(`cannot record the node of volume ${volume}: ${messageOf(error)}; ${advice}`);
   }
 }

@@ -1,7 +1,7 @@
 import { addAbortSignal } from 'node:stream';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { follow, OutageError } from '../../follow/io/follow.ts';
 import { isOutage } from '../../follow/io/repeat.ts';
 import { transfer } from '../../follow/io/transfer.ts';
@@ -25,7 +25,6 @@ import { countBytes, hasUploadedFiles, pathAt, TAR } from './volume-file.ts';
 
 /** Time to wait for tasks to stop. Their stop grace period can be long. */
 const STOP_TIMEOUT_MS = 300_000;
-const NOT_FOUND = 404;
 /** Number of nodes that are queried concurrently to find the volume. */
 const QUERY_CONCURRENCY = 16;
 
@@ -141,11 +140,6 @@ export async function queryVolume(
     return { node, state: await engine.get<VolumeStateJson>(`${pathAt(node, volume)}/state`) };
   } catch (error) {
     if (isOutage(error) || error instanceof OutageError) throw error;
-    // This endpoint does not return 404 for a missing volume, so 404 means that the node runs an older version without
-    // the endpoint.
-    const isOld = error instanceof EngineError && error.status === NOT_FOUND;
-    if (isOld)
-      return { node, error: 'the node runs Shoal 0.1.0, and moving volumes requires 0.2.0' };
     return { node, error: error instanceof Error ? error.message : String(error) };
   }
 }

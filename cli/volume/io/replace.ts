@@ -7,9 +7,8 @@ import type {
 import { newId } from '../../../shared/ids.ts';
 import { systemRandom } from '../../../shared/io/system.ts';
 import { isCancellablePhase, isOpenPhase } from '../../../shared/model/volume/replacement.ts';
-import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
-import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { interruptible } from '../../follow/io/interruptible.ts';
 import { repeat } from '../../follow/io/repeat.ts';
@@ -42,7 +41,7 @@ async function runReplacement(
   revertEffect: string,
 ): Promise<VolumeReplacementJson> {
   const ID = newId(systemRandom);
-  await repeat(() => engine.post(PATH, { ID, Volumes }).catch(explainOldVersion));
+  await repeat(() => engine.post(PATH, { ID, Volumes }));
   const ended = await awaitReplacement(engine, ID, Volumes, revertEffect);
   if (ended.Phase === 'failed') throw new Error(`no volume was changed: ${ended.Problem}`);
   return ended;
@@ -83,7 +82,7 @@ export async function revertContent(
   volumes: readonly string[],
   node: string | undefined,
 ): Promise<void> {
-  const all = await engine.get<VolumeReplacementJson[]>(PATH).catch(explainOldVersion);
+  const all = await engine.get<VolumeReplacementJson[]>(PATH);
   const namesOf = ({ Volumes }: VolumeReplacementJson) => Volumes.map(({ Volume }) => Volume);
   const open = all.filter(
     (one) =>
@@ -100,10 +99,4 @@ export async function revertContent(
       revertedContents(all, others, node),
       () => 'has its previous content',
     );
-}
-
-/** A `catch` handler for the routes that a daemon before 0.5.0 lacks. */
-export function explainOldVersion(error: unknown): never {
-  if (!(error instanceof EngineError && isOutsideError('no-route', error.message))) throw error;
-  throw new Error("replacing a volume's content requires Shoal 0.5.0: upgrade the cluster");
 }

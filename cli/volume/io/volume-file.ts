@@ -1,6 +1,5 @@
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { BACKUP_CONTENT_TYPE } from '../../../shared/backups/wire.ts';
 import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overview.ts';
 import { VOLUME_BACKUP_LABEL } from '../../../shared/labels/names.ts';
 import { printable } from '../../../shared/text/text.ts';
@@ -54,9 +53,7 @@ export async function backupVolume(
         `the backup may be inconsistent, because ${users} can write to volume ${volume}: use --pause`,
       );
     }
-    // An older daemon sends a plain archive.
-    const isFramed = answer.headers['content-type'] === BACKUP_CONTENT_TYPE;
-    const counted = countBytes(isFramed ? unframedArchive(answer, showWarning) : answer, progress);
+    const counted = countBytes(unframedArchive(answer, showWarning), progress);
     const write = async (source: AsyncIterable<Uint8Array>) => {
       for await (const chunk of keepingSpaceAt(path, source)) await file.writeFile(chunk);
     };
@@ -87,7 +84,7 @@ async function inspectCurrent(engine: Engine, volume: string): Promise<Inspected
 }
 
 /**
- * Returns an error that names the other nodes that have the volume. If the list fails, as on an earlier release, returns
+ * Returns an error that names the other nodes that have the volume. If the list fails, returns
  * undefined, so that the caller reports the daemon's own error.
  */
 async function elsewhere(engine: Engine, volume: string): Promise<Error | undefined> {
@@ -110,14 +107,14 @@ export async function restoreVolume(
   await sendArchive(engine, volumePath(volume), countBytes(await inputStream(path), progress));
 }
 
-/** Uploads an archive, and prints the warnings of the daemon. An older daemon responds with an empty body. */
+/** Uploads an archive, and prints the warnings of the daemon. */
 export async function sendArchive(
   engine: Engine,
   path: string,
   archive: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const response = (await engine.send(path, archive, TAR)) || '{}';
-  const { Warnings = [] } = JSON.parse(response) as { Warnings?: readonly string[] };
+  const response = await engine.send(path, archive, TAR);
+  const { Warnings } = JSON.parse(response) as { Warnings: readonly string[] };
   for (const warning of Warnings) showWarning(warning);
 }
 

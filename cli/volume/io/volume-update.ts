@@ -50,15 +50,12 @@ export async function replaceVolumeSecrets(
   const users = Volumes.filter(isOutdated);
   for (const user of users) {
     printLine(`Updating volume ${user.Name}`);
-    const updated = await updateVolume(engine, clusterPartOf(user).ID, (volume) => ({
+    await updateVolume(engine, clusterPartOf(user).ID, (volume) => ({
       Secrets: secretsOf(volume).map(({ Key, Secret }) => ({
         Key,
         Secret: replaced.has(Secret) ? name : Secret,
       })),
     }));
-    // An older daemon ignores the field.
-    if (isOutdated(updated))
-      throw new Error(`cannot change the secrets of volume ${user.Name}: upgrade the managers`);
   }
   return users.map(({ Name }) => Name);
 }

@@ -110,7 +110,7 @@ export type RecommendationJson = Readonly<{
     Reporting: Integer;
     /** Number of nodes with tasks of the service that were not queried. */
     Skipped: Integer;
-    /** Nodes with tasks of the service that are unreachable or too old. */
+    /** Nodes with tasks of the service that are unreachable. */
     Missing: readonly Readonly<{ NodeID: string; Hostname: string; Reason: string }>[];
   }>;
   Notes: readonly string[];

@@ -9,6 +9,7 @@ export type AlertSinkJson = Readonly<{
   Secrets: readonly string[];
   /** The error of the last attempt to send a message, or an empty string. */
   Error: string;
+  /** Absent for a heartbeat sink, like `Previews`. */
   MinSeverity?: Severity;
   Previews?: boolean;
 }>;

@@ -22,8 +22,8 @@ export type BackupJson = Readonly<{
   KeepForMs: number;
   Suspended?: boolean;
   Accepted?: readonly string[];
-  /** The number of the last request for a backup. Absent in responses from older versions. */
-  Requests?: number;
+  /** The number of the last request for a backup. */
+  Requests: number;
   VerifySchedule?: string;
   Status: Readonly<{
     Requests: number;

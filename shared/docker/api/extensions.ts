@@ -77,8 +77,8 @@ export type TaskSummaryJson = Readonly<{
   }>[];
   /** The reasons why services have fewer running tasks than desired. */
   Problems: readonly Readonly<{ ServiceID: string; Reason: string }>[];
-  /** Changes whenever a stored node changes. It is absent if the dashboard computed the summary itself. */
-  NodesVersion?: string;
+  /** Changes whenever a stored node changes. */
+  NodesVersion: string;
 }>;
 
 /** One page of tasks, and the number of tasks that match the search for each filter. */
@@ -99,6 +99,6 @@ export type NodeLoadJson = Readonly<{
   CPU: number;
   /** Fraction of memory in use. */
   Memory: number;
-  /** Absent if the leader runs a version before 0.6.0, or has just been elected. */
+  /** Absent if the leader has just been elected. */
   Account?: NodeAccountJson;
 }>;

@@ -34,7 +34,7 @@ export function identityHeaders(identity: DaemonIdentity): Record<string, string
   };
 }
 
-/** Returns undefined for the response of a daemon before version 0.4.0, which also ignores the request header. */
+/** Returns undefined if the response has no identity. */
 export function identityIn(headers: Readonly<Record<string, unknown>>): DaemonIdentity | undefined {
   const cluster = headers[CLUSTER_HEADER];
   if (typeof cluster !== 'string') return undefined;

@@ -3,8 +3,6 @@ export type LogWarningJson = Readonly<{
   Warning: string;
   /** The result lacks entries, for example because a node could not be read. */
   Incomplete?: true;
-  /** The node that could not be read runs a version without this log. */
-  Outdated?: true;
   /** The request names a service, a stack or a task that does not exist now. */
   NotFound?: true;
 }>;

@@ -42,7 +42,7 @@ export type ReleaseJson = Readonly<{
   /** The task whose exit caused the failure. */
   FailedTaskID?: string;
   Warnings: readonly string[];
-  /** Present once the release has ended, if all managers had version 0.7.0 or later. */
+  /** Absent until the release has ended, and if none was recorded. */
   Verdict?: VerdictJson;
   /** The stack's services in the caller's scope. */
   Services: readonly ReleaseServiceJson[];

@@ -2,8 +2,8 @@ import type { Integer, Timestamp } from './common.ts';
 
 /** The response of `GET /routes`, which Docker does not have. */
 export type RoutesJson = Readonly<{
-  /** The daemon's time, for the remaining lifetime of the certificates. Older daemons omit it. */
-  Now?: Timestamp;
+  /** The daemon's time, for the remaining lifetime of the certificates. */
+  Now: Timestamp;
   Routes: readonly RouteJson[];
   /** Number of nodes that should run a proxy. */
   Proxies: Integer;

@@ -60,8 +60,8 @@ export type LossCode = LossCause | DoubtCode | Exclude<MemoryGrade, 'fits'>;
 /** An entry in the response of `GET /cluster/server-loss`. */
 export type ServerLossJson = Readonly<{
   Stack: string;
-  /** Whether the stack is known to survive the loss of any one server. Absent before version 0.7.0. */
-  Survives?: boolean;
+  /** Whether the stack is known to survive the loss of any one server. */
+  Survives: boolean;
   /** Why it is not, for programs. The list has at most 100 entries. */
   Reasons?: readonly Readonly<{
     /** Later versions can add codes. */

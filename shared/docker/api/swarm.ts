@@ -97,7 +97,7 @@ export type TaskJson = Readonly<{
     /** The code of `Err`, or of `Message` if there is no error. */
     Reason?: ReasonJson;
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
-    /** When the running task first became ready. Managers before 0.7.0 omit it. */
+    /** When the running task first became ready. */
     ReadyAt?: string;
     /** Whether the task has new data, and has not listened on a TCP port yet. */
     Importing?: boolean;

@@ -47,10 +47,10 @@ export type VolumeSeriesJson = Readonly<{
   SinceMs?: Integer;
   /** Set if the volume continues the series of the replicated volume that it was converted from. */
   WasReplicated?: true;
-  /** The nodes whose copy a move has outdated. Older managers omit this field and the next one. */
-  MovedNodeKeys?: readonly string[];
+  /** The nodes whose copy a move has outdated. */
+  MovedNodeKeys: readonly string[];
   /** The copies with data of their own that services no longer use. */
-  Abandoned?: readonly Readonly<{
+  Abandoned: readonly Readonly<{
     NodeKey: string;
     /** Unix time in milliseconds. */
     UntilMs: Integer;

@@ -4,7 +4,7 @@ export type WrittenFilesJson = Readonly<{
   Directories: readonly Readonly<{ Path: string; Files: number; SizeBytes: number }>[];
   /** The mount points of the container's writable volumes, including those that its image declares. They are not searched. */
   Volumes: readonly string[];
-  /** The entries of `Volumes` that are empty or have only disposable files. Absent if there is none, and before version 0.7.0. */
+  /** The entries of `Volumes` that are empty or have only disposable files. Absent if there is none. */
   EmptyVolumes?: readonly string[] | undefined;
   /** False if the search has reached its limit, so that further files can exist. */
   Complete: boolean;

@@ -48,7 +48,7 @@ const RULES: readonly (readonly [RegExp, Rule])[] = [
   [/^((pre_start|pre_stop)\[\]\.)?(command|entrypoint)$/, command],
 ];
 
-/** Returns a service in its canonical form. A value that earlier releases accepted changes only with the newest meaning. */
+/** Returns a service in its canonical form. A value that deployed services can have changes only with the newest meaning. */
 export function canonicalService(
   name: string,
   service: Node,

@@ -7,7 +7,7 @@ import { hasComposeLifecycle, LIFECYCLE_LABELS } from '../../model/service/lifec
  *
  * - `compose` follows `docker compose up`, also at run time. Every new service is read with this meaning.
  * - `compose-0.3` follows `docker compose up` only as far as Shoal 0.3 did.
- * - `swarm` follows `docker stack deploy`, as Shoal 0.2 did.
+ * - `swarm` follows `docker stack deploy`.
  *
  * An existing service keeps its meaning for as long as a newer one would change its spec and the user has not accepted
  * the difference. A reader must therefore consult the meaning if it could change the spec of a service that is already

@@ -147,7 +147,7 @@ function lifecycleTree(...[name, spec, ...others]: Parameters<typeof serviceTree
   const isChecked = hasHealthcheck(TaskTemplate.ContainerSpec);
   const restartsAlways = !isJob && !TaskTemplate.RestartPolicy && !mayFinish(Labels) && !isChecked;
   const plain = withoutLifecycle(spec);
-  // Version 0.4.0 also gave the label to a service with a health check, which a file has to state explicitly.
+  // A deployed service can have both the label and a health check, which a file has to state explicitly.
   const kept = isChecked && mayFinish(Labels) && { [MAY_FINISH_LABEL]: 'true' };
   return {
     ...serviceTree(name, { ...plain, Labels: { ...plain.Labels, ...kept } }, ...others),

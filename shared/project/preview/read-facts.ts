@@ -90,7 +90,7 @@ async function searchService(
   }
 }
 
-/** Asks the nodes for the storage that the plan depends on. Managers of 0.5.0 and later report these states themselves. */
+/** Asks the nodes for the storage that the plan depends on. It is needed if the managers' check has returned no facts. */
 export async function readStorageStates(
   api: ClusterReader,
   transition: Transition,

@@ -3,7 +3,6 @@ import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { StackDataJson, StackVolumeJson } from '../../docker/api/stack-data.ts';
 import { formatBinarySize } from '../../docker/size.ts';
 import { messageOf } from '../../errors.ts';
-import { statusOfError } from '../resolve/client.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { followedBranch, stackPath } from '../steps/release.ts';
 
@@ -35,8 +34,6 @@ export async function historyLines(api: ClusterApi, stack: string): Promise<stri
       ...(git ? [`Stack ${stack} stops following the Git branch ${git.Settings.Branch}.`] : []),
     ];
   } catch (error) {
-    // Docker has no releases.
-    if (statusOfError(error) === 404) return [];
     return [
       `The history of stack ${stack} is deleted with its stored files and variables, which cannot be listed: ${messageOf(error)}`,
     ];

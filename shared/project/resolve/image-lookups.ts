@@ -8,7 +8,7 @@ import { type ClusterReader, statusOfError } from './client.ts';
 /** Why a lookup has failed. */
 export type Problem = Readonly<{ problem: string }>;
 
-/** `isLocal` is set for an image that was built or loaded in the cluster. A manager before 0.5.0 does not report that. */
+/** `isLocal` is set for an image that was built or loaded in the cluster. */
 export type CurrentImage = FoundImage & Readonly<{ isLocal: boolean }>;
 
 type Distribution = Readonly<{

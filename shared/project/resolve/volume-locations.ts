@@ -1,6 +1,6 @@
 import type { VolumeLocationJson } from '../../docker/api/volume-location.ts';
 import type { ClusterApi } from '../steps/apply.ts';
-import { type ClusterReader, statusOfError } from './client.ts';
+import type { ClusterReader } from './client.ts';
 
 const PATH = '/cluster/volume-locations';
 
@@ -11,17 +11,12 @@ export type LocationChange = Readonly<{
   AllowDowntime?: true | undefined;
 }>;
 
-/** Returns the managers' records of local volumes. A daemon of an earlier release has none. */
-export async function readLocations(
+/** Returns the managers' records of local volumes. */
+export function readLocations(
   engine: ClusterReader,
   filters: Readonly<{ volume?: string; node?: string }>,
 ): Promise<readonly VolumeLocationJson[]> {
-  try {
-    return await engine.get<VolumeLocationJson[]>(`${PATH}?${new URLSearchParams(filters)}`);
-  } catch (error) {
-    if (statusOfError(error) === 404) return [];
-    throw error;
-  }
+  return engine.get(`${PATH}?${new URLSearchParams(filters)}`);
 }
 
 /** Returns the records that changed. */

@@ -1,7 +1,7 @@
 import type { StackValuesChangeJson, StackValuesJson } from '../../docker/api/stack-values.ts';
 import { guessedText } from '../../migrations/format-2/guessed-text.ts';
 import { decodeText } from '../../text/decode.ts';
-import { type ClusterReader, statusOfError } from '../resolve/client.ts';
+import type { ClusterReader } from '../resolve/client.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
 import { storedNameOf } from './names.ts';
@@ -20,15 +20,8 @@ export const NO_VALUES: StoredValues = {
 const pathOf = (stack: string) => `${stackPath(stack)}/values`;
 
 /** Throws if the values exist or may exist but cannot be read, because a deployment would then run without them. */
-export async function readValues(api: ClusterReader, stack: string): Promise<StoredValues> {
-  try {
-    return await api.get<StoredValues>(pathOf(stack));
-  } catch (error) {
-    // The daemon or the leader is older than 0.7.0. The version gate keeps such a manager out of a cluster with values.
-    if (statusOfError(error) !== 404 && statusOfError(error) !== 501) throw error;
-    const Obstacle = 'stored values require Shoal 0.7.0 on all managers: upgrade them';
-    return { ...NO_VALUES, Obstacle };
-  }
+export function readValues(api: ClusterReader, stack: string): Promise<StoredValues> {
+  return api.get(pathOf(stack));
 }
 
 export async function changeValues(

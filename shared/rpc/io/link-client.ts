@@ -126,7 +126,7 @@ export class LinkClient {
     request: Req,
     { deadlineMs, ...options }: RpcOptions = {},
   ): AsyncGenerator<Buffer, void, void> {
-    // The credit bounds this queue. An older server ignores the credit and sends all responses at once.
+    // The credit bounds this queue.
     const responses = new Channel<Buffer>(Number.POSITIVE_INFINITY);
     let active: OpenCall | undefined;
     let allowed = WINDOW_MESSAGES;

@@ -5,7 +5,7 @@ const STALLED_MS = 300_000;
 
 /** The server's side of the flow control of one response stream. See `LINK.credit`. */
 export class SendWindow {
-  /** Total number of messages that the client allows. Older clients send no credit and accept all messages. */
+  /** Total number of messages that the client allows. There is no limit until its first credit. */
   #allowed = Number.POSITIVE_INFINITY;
   #sent = 0;
   #wake: (() => void) | undefined;

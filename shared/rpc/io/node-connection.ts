@@ -24,11 +24,7 @@ export async function connectToNode(
 ): Promise<TLSSocket> {
   const identity = source?.current();
   if (identity === undefined) throw unreachable(location, 'this host is not part of a cluster');
-  if (location.address === '') {
-    const why =
-      'the node is down, or runs Shoal 0.1.0, which might not accept requests from other nodes';
-    throw unreachable(location, why);
-  }
+  if (location.address === '') throw unreachable(location, 'the node is down');
   const socket = connect({
     secureContext: clientContext(identity),
     ...parseTarget(location.address),
@@ -57,13 +53,10 @@ export async function connectToNode(
   }
   if (socket.alpnProtocol !== protocol) {
     socket.destroy();
-    if (protocol !== TASKS_PROTOCOL)
-      throw new ShoalError(
-        'unimplemented',
-        `node ${location.nodeName} runs an older version of Shoal: upgrade it`,
-      );
-    const why = `node ${location.nodeName} runs Shoal 0.1.0, and access to its containers from other nodes requires 0.2.0: upgrade it, or connect to its daemon directly`;
-    throw new ShoalError('unimplemented', why);
+    throw new ShoalError(
+      'unimplemented',
+      `node ${location.nodeName} does not serve the protocol ${protocol}`,
+    );
   }
   socket.setNoDelay(true);
   socket.setKeepAlive(true, KEEP_ALIVE_AFTER_MS);

@@ -143,6 +143,7 @@ test('retentionOf() has a reason for every backup in the target', (t) => {
     [backup(1, 'removed', 'h2'), 'true its volume gets no new backups'],
   ]);
   const schedule: BackupJson = {
+    Requests: 0,
     ...{
       Schedule: '@daily',
       TimeZone: '',

@@ -4,6 +4,7 @@ import { backupText } from '../../../cli/backup/backup.ts';
 test('backupText() shows the warnings of volumes, the damaged backups and a delay', (t) => {
   const text = backupText(
     {
+      Requests: 0,
       Schedule: '@daily',
       VerifySchedule: '@weekly',
       TimeZone: '',

@@ -9,8 +9,6 @@ import { COMMANDS } from '../../../cli/commands/all.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const NAMED = namedCommands(COMMANDS);
-/** The advice in these files is for a server that can have an older version. */
-const FOR_OLDER_SERVERS = ['cli/provision/adoption.ts', 'cli/provision/checks.ts'];
 
 /** Reports whether `line` is the name of a group, or starts with the name of a command. */
 function isCurrent(line: string): boolean {
@@ -33,9 +31,7 @@ test('no command hides the advice for a wrong guess', (t) => {
 });
 
 test('messages quote commands by their current names', (t) => {
-  const files = globSync('{agent,cli,manager,shared,web}/**/*.ts', { cwd: ROOT }).filter(
-    (file) => !FOR_OLDER_SERVERS.includes(file.replaceAll('\\', '/')),
-  );
+  const files = globSync('{agent,cli,manager,shared,web}/**/*.ts', { cwd: ROOT });
   const outdated = files.flatMap((file) =>
     [
       ...readFileSync(join(ROOT, file), 'utf8').matchAll(

@@ -31,8 +31,8 @@ type State = {
   managers: string[];
   isDrill?: boolean;
   isLocked?: boolean;
-  /** Behaves like version 0.3.0. */
-  isOld?: boolean;
+  /** Reports no identity, like Docker. */
+  isAnonymous?: boolean;
   /** The status of `GET /nodes`. With 503, the cluster has no quorum. */
   listStatus?: number;
   onList?: () => Promise<unknown>;
@@ -59,7 +59,7 @@ function dispatchOf(state: State, requests: string[]): Dispatch {
     ...json('OK'),
     headers: {
       Swarm: swarmHeader(localStatus()),
-      ...(!state.isOld && identityHeaders(daemonIdentity(localStatus()))),
+      ...(!state.isAnonymous && identityHeaders(daemonIdentity(localStatus()))),
     },
   });
   const info = () => ({
@@ -85,8 +85,7 @@ function dispatchOf(state: State, requests: string[]): Dispatch {
     requests.push(request.target.replace(/^\/v[\d.]+|\?.*/g, ''));
     return routes(request);
   };
-  const checked = withClusterCheck(logged, { localStatus });
-  return (request) => (state.isOld ? logged : checked)(request);
+  return withClusterCheck(logged, { localStatus });
 }
 
 async function setUp(t: ExecutionContext, ...states: State[]) {
@@ -123,36 +122,41 @@ async function setUp(t: ExecutionContext, ...states: State[]) {
   };
 }
 
-for (const isOld of [false, true]) {
-  const daemon = isOld ? 'an older daemon' : 'a daemon';
+test('a context learns its cluster, and refuses a daemon that has joined another', async (t) => {
+  const state = member('a', 'n1');
+  const { connect, remove, removals, stored } = await setUp(t, state);
+  const running = connect();
+  await remove(running);
+  t.is(stored().tie?.cluster, 'a');
+  Object.assign(state, member('b', 'n2'));
+  const message =
+    /is for cluster a, but unix:\S+ belongs to another cluster \(b\).*--forget-cluster/s;
+  for (const engine of [running, connect(), connect('never')])
+    await t.throwsAsync(remove(engine), { ...REFUSED, message });
+  t.deepEqual(removals(), [1]);
+});
 
-  test(`a context learns its cluster, and refuses ${daemon} that has joined another`, async (t) => {
-    const state = { ...member('a', 'n1'), isOld };
-    const { connect, remove, removals, stored } = await setUp(t, state);
-    const running = connect();
-    await remove(running);
-    t.is(stored().tie?.cluster, 'a');
-    Object.assign(state, member('b', 'n2'));
-    const message =
-      /is for cluster a, but unix:\S+ belongs to another cluster \(b\).*--forget-cluster/s;
-    for (const engine of [running, connect(), connect('never')])
-      await t.throwsAsync(remove(engine), { ...REFUSED, message });
-    t.deepEqual(removals(), [1]);
-  });
-
-  test(`${daemon} is checked without a quorum and while it is locked`, async (t) => {
-    const state = { ...member('a', 'n1'), isOld };
-    const { remove, removals } = await setUp(t, state);
+test('a daemon is checked without a quorum and while it is locked', async (t) => {
+  const state = member('a', 'n1');
+  const { remove, removals } = await setUp(t, state);
+  await remove();
+  for (const outage of [{ listStatus: 503 }, { isLocked: true }]) {
+    Object.assign(state, member('a', 'n1'), outage);
     await remove();
-    for (const outage of [{ listStatus: 503 }, { isLocked: true }]) {
-      Object.assign(state, member('a', 'n1'), outage);
-      await remove();
-      Object.assign(state, member('b', 'n2'));
-      await t.throwsAsync(remove(), REFUSED);
-    }
-    t.deepEqual(removals(), [3]);
-  });
-}
+    Object.assign(state, member('b', 'n2'));
+    await t.throwsAsync(remove(), REFUSED);
+  }
+  t.deepEqual(removals(), [3]);
+});
+
+test('a context with a cluster refuses a daemon that reports none', async (t) => {
+  const state = member('a', 'n1');
+  const { remove, removals } = await setUp(t, state);
+  await remove();
+  state.isAnonymous = true;
+  await t.throwsAsync(remove(), { message: /does not report its cluster/ });
+  t.deepEqual(removals(), [1]);
+});
 
 test('a context that is up to date costs one ping, and no write', async (t) => {
   const { remove, requests, path } = await setUp(t, member('a', 'n1'));
@@ -278,11 +282,10 @@ test('a context follows a recovery that replaces its empty cluster', async (t) =
   t.is(stored().tie?.cluster, 'restored');
 });
 
-test('the marker of the relay has the identity, and version 0.3.0 can still read it', (t) => {
+test('the marker of the relay has the identity', (t) => {
   for (const identity of [{ cluster: 'a', nodeId: 'n1', managerIds: ['n1', 'n2'] }, undefined]) {
     const greeting = { swarmState: 'active/manager', identity };
     const output = `profile${markerLine(greeting)}`;
     t.deepEqual(findMarker(`${output}data`), { greeting, end: output.length });
-    t.true(output.endsWith('\nshoal-relay 1 active/manager\n'));
   }
 });

@@ -1,8 +1,6 @@
 // Runs `shoal status` and the other readers of the list of problems against the API with the real control plane.
 
 import { execFile } from 'node:child_process';
-import { createServer, request } from 'node:http';
-import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { Engine } from '../../../cli/engine/io/engine.ts';
@@ -48,22 +46,6 @@ async function start(t: ExecutionContext) {
   await until('a running task', async () => host.store.taskCounts(id, undefined).running === 1);
   const run = (...args: string[]) => shoal(host.socketPath, ...args);
   return { host, engine, run, web: { id, name: 'shop_web', stack: 'shop' } };
-}
-
-/** Serves the host's API without the routes that 0.4.0 has added. */
-async function olderSocket(t: ExecutionContext, { folder, socketPath }: EngineHost) {
-  const server = createServer(({ url = '' }, response) => {
-    if (/\/(problems|cluster\/operations)/.test(url))
-      response.writeHead(404).end('{"message":"page not found"}');
-    else
-      request({ socketPath, path: url }, (answer) =>
-        answer.pipe(response.writeHead(answer.statusCode ?? 500)),
-      ).end();
-  });
-  const path = join(folder, 'older.sock');
-  await new Promise<void>((resolve) => server.listen(path, resolve));
-  t.teardown(() => void server.close());
-  return path;
 }
 
 test('status shows the cluster, and its exit code follows the list of problems', async (t) => {
@@ -144,24 +126,6 @@ test('status shows the last known state without a quorum, and fails on a worker'
   const onWorker = await run('status');
   t.like(onWorker, { code: 1, stdout: '' });
   t.regex(onWorker.stderr, /not a swarm manager/);
-});
-
-test('status never calls a cluster healthy if its manager has no list of problems', async (t) => {
-  const { host } = await start(t);
-  const socket = await olderSocket(t, host);
-  const { code, stdout } = await shoal(socket, 'status');
-  t.is(code, 5);
-  t.regex(stdout, /^shop +1\/1 +unknown +https:\/\/shop\.test$/m);
-  t.regex(stdout, /^Health: unknown\. Problems and operations are unknown/m);
-
-  host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
-  t.like(JSON.parse((await shoal(socket, 'status', '--format', 'json')).stdout) as Status, {
-    Health: 'unknown',
-    Quorum: false,
-    Problems: null,
-    Operations: null,
-    Stacks: [{ Name: 'shop' }],
-  });
 });
 
 test('doctor and route ls show the problems, but an unrelated one does not fail a new node', async (t) => {

@@ -62,7 +62,6 @@ test('a node is drained only if its drain is known to have finished', (t) => {
   const operations = [{ Kind: 'drain', Object: { ID: 'n1', Name: 'n1' }, Progress: '1 task left' }];
   t.like(status({ nodes, operations }).Nodes, [{ State: 'draining' }, { State: 'drained' }]);
   t.regex(text({ nodes, operations }), /^drain n1 +- +1 task left$/m);
-  t.like(status({ nodes, operations: undefined }).Nodes, [{ State: 'drain requested' }]);
 });
 
 test('finished services and jobs lack no tasks, unlike a service that exits and restarts', (t) => {
@@ -120,6 +119,7 @@ test('an imbalance is listed once with its command, and is no problem', (t) => {
 test('adjacent stacks share the line of the same next step', (t) => {
   const ServerLoss = ['x', 'x', 'y'].map((Advice, at) => ({
     Stack: `s${at}`,
+    Survives: true,
     Servers: [],
     Advice,
   }));
@@ -210,7 +210,12 @@ test('the view of a project gives the advice about backups once', (t) => {
     const server = { NodeID: 'n1', Hostname: 'n1', Services: [], Data: [], WithoutBackup: [] };
     const Servers = [{ ...server, HoldsBackups }];
     const Advice = 'schedule backups with "shoal backup schedule"';
-    const serverLoss = ['shop', 'blog'].map((Stack) => ({ Stack, Servers, Advice }));
+    const serverLoss = ['shop', 'blog'].map((Stack) => ({
+      Stack,
+      Survives: false,
+      Servers,
+      Advice,
+    }));
     return projectText({ serverLoss }, problems).match(/shoal backup schedule/g)?.length;
   };
   t.deepEqual([count([missing]), count([]), count([missing], true)], [1, 1, 2]);

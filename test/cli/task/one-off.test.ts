@@ -1,9 +1,8 @@
 import { EventEmitter } from 'node:events';
 import test from 'ava';
 import { UsageError } from '../../../cli/command-line/arguments.ts';
-import { type Engine, EngineError } from '../../../cli/engine/io/engine.ts';
+import type { Engine } from '../../../cli/engine/io/engine.ts';
 import { Interruption } from '../../../cli/task/io/interruption.ts';
-import { OneOffTask } from '../../../cli/task/io/one-off-task.ts';
 import { isReplicaCommand } from '../../../cli/task/io/replica-command.ts';
 import { commandOf, updateWarning, variablesOf } from '../../../cli/task/one-off-request.ts';
 import { oneOffResult } from '../../../cli/task/one-off-result.ts';
@@ -59,21 +58,6 @@ test('a closed pipe stops the task once, instead of leaving it to its lease', (t
   output.emit('error', error);
   t.deepEqual([stops, interruption.exitCode, interruption.signal.aborted], [1, 141, true]);
 });
-
-for (const [old, status, message] of [
-  ['manager', 404, 'page not found'],
-  ['leader', 501, 'unknown RPC method /shoal.v1.Control/ChangeOneOffTask'],
-] as const) {
-  test(`a one-off task names the required upgrade if the ${old} is older`, async (t) => {
-    const reject = () => Promise.reject(new EngineError(status, message));
-    const engine = partialFake<Engine>({ post: reject, remove: reject });
-    const task = new OneOffTask(engine, partialFake<ServiceJson>({ ID: 'web' }));
-    await t.throwsAsync(task.create({}, new AbortController().signal), {
-      message: /older than 0\.4\.0: upgrade them/,
-    });
-    await t.notThrowsAsync(task.remove());
-  });
-}
 
 test("isReplicaCommand() finds the default command of an image in a replica's container", async (t) => {
   const Status = { State: 'running', ContainerStatus: { ContainerID: 'c1' } };

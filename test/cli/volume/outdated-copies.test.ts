@@ -6,8 +6,10 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
+import { framedArchive } from '../../../shared/volumes/backup-stream.ts';
 import { CLI } from '../../support/cli.ts';
 
 const NODE = {
@@ -29,6 +31,8 @@ async function daemon(t: ExecutionContext, responses: Readonly<Record<string, un
   const server = createServer((request, response) => {
     const { pathname } = new URL(request.url ?? '', 'http://localhost');
     urls.push(request.url ?? '');
+    if (pathname.endsWith('/archive'))
+      return void Readable.from(framedArchive(Readable.from([Buffer.from('tar')]))).pipe(response);
     const found = Object.entries(responses).find(([path]) => pathname.endsWith(path));
     response.setHeader('Content-Type', 'application/json');
     if (request.method === 'DELETE') removed.push(pathname.slice(pathname.indexOf('/nodes/')));

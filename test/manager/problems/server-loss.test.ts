@@ -326,9 +326,12 @@ test('a user with a scope learns nothing about other stacks', async (t) => {
 test('a volume with a backup is not listed with one that has none', (t) => {
   const data = { Data: ['a', 'b'], WithoutBackup: ['b'], BackupAt: new Date(0).toISOString() };
   const Servers = [{ NodeID: '', Hostname: 'h1', Services: ['db'], ...data }];
-  t.deepEqual(serverLossLines({ Stack: 'shop', Servers, Advice: '' }, 2 * 3_600_000), [
-    'Losing h1 would stop db, and lose data that has no backup (b) and what was written since the backup 2 hours ago (a).',
-  ]);
+  t.deepEqual(
+    serverLossLines({ Stack: 'shop', Survives: false, Servers, Advice: '' }, 2 * 3_600_000),
+    [
+      'Losing h1 would stop db, and lose data that has no backup (b) and what was written since the backup 2 hours ago (a).',
+    ],
+  );
 });
 
 test('a client that cannot show doubts gets only the definite results', async (t) => {
@@ -338,19 +341,6 @@ test('a client that cannot show doubts gets only the definite results', async (t
   t.is(await ask(onEach(), { size: [400, 600] }), 0);
   t.is(await ask([service('web', 'a')]), 1);
   t.is(await ask([service('db', 'a', data('pg'))]), 1);
-});
-
-test('the result of a leader of an earlier version is not taken for survival', (t) => {
-  const old = {
-    stack: 'shop',
-    servers: [],
-    advice: '',
-    doubts: [],
-    memory: 'fits',
-    memoryDetail: '',
-    reasons: [],
-  };
-  t.regex(serverLossLines(serverLossJson(old), 0).join(), /^It is unknown .*earlier version/);
 });
 
 test('a leader that has not loaded the tasks does not report survival', async (t) => {

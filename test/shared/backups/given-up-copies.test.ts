@@ -19,6 +19,8 @@ function keptDays(dataKey: string, more: object): number[] {
     OtherNodeKeys: [],
     OtherDataKeys: [],
     LeftNodeKeys: [],
+    MovedNodeKeys: [],
+    Abandoned: [],
     ...more,
   };
   const { verdicts } = expiryOf(

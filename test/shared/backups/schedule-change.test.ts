@@ -81,7 +81,7 @@ test('changeSchedule() applies its change again after a concurrent one', async (
   const bodies: object[] = [];
   await changeSchedule(
     {
-      read: async () => ({ ...(bodies.length === 0 ? STORED : concurrent), Status }),
+      read: async () => ({ ...(bodies.length === 0 ? STORED : concurrent), Status, Requests: 0 }),
       async write(body) {
         if (bodies.push(body) === 1) throw Object.assign(new Error('changed'), { status: 412 });
       },

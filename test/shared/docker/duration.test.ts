@@ -83,7 +83,7 @@ test('a formatted duration is valid in a label and keeps its value', (t) => {
   );
 });
 
-test('a label accepts exactly the syntax that older nodes parse', (t) => {
+test('a label accepts only the common syntax', (t) => {
   const unit = fc.constantFrom('1s', '0', '15', '.', '.5', 'm', 'h', 'ms', '\u03bcs', '+', '-');
   fc.assert(
     fc.property(fc.string({ unit, maxLength: 4 }), (text) => {

@@ -89,28 +89,6 @@ export const LOG_JOBS: readonly Job[] = [
       t.is(await page.locator('.line .slot').getAttribute('title'), 'task eeee1 on h2');
     },
   },
-  {
-    title: 'read the logs of a stack while a node runs an older version',
-    async run({ t, host, engine, openOverview }) {
-      await connectNodes(t, host);
-      host.isFarOutdated = true;
-      t.teardown(() => {
-        host.isFarOutdated = false;
-      });
-      for (const name of ['web', 'db']) await inStack(engine, 'mixed', name, 1);
-      const page = await openOverview();
-      for (const name of ['mixed_web', 'mixed_db']) {
-        await row(page, 'services', name).getByText('1 / 1').waitFor();
-      }
-      await page.getByRole('link', { name: 'Stacks' }).click();
-      await openLogs(page, 'stacks', 'mixed');
-      await untilLines(page, [`said ${MARKUP}`, `said ${MARKUP}`]);
-      t.regex(await page.locator('.logs [role=alert]').innerText(), /node h2: .* older version/);
-      await page.getByLabel('Filter logs').fill('absent');
-      await page.getByText('No lines in the logs that could be read').waitFor();
-      await page.getByText('Only the newest 10,000 lines of each container').waitFor();
-    },
-  },
 ];
 
 async function openLogs(page: Page, list: string, name: string): Promise<void> {

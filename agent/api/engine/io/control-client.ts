@@ -32,7 +32,7 @@ import type {
 
 /** Timeout for a hung manager. A healthy manager responds or fails much sooner. */
 const RESPONSE_TIMEOUT_MS = 30_000;
-/** Maximum number of objects in one part of a list. Older managers send messages with thousands of objects. */
+/** Maximum number of objects in one part of a list. */
 const MAX_PART_OBJECTS = 256;
 /** Error for the short periods after a promotion or a restart, and during a demotion. */
 const MANAGER_UNAVAILABLE =

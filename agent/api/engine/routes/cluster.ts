@@ -164,7 +164,6 @@ export function clusterRoutes(deps: Deps): Route[] {
     ['GET /cluster/load', (call) => load(deps, call)],
     ['GET /cluster/backup', (call) => backup(deps, call)],
     ['POST /cluster/restore', (call) => restore(deps, call, false)],
-    // An older daemon would ignore a parameter, and restore the cluster without isolating it.
     ['POST /cluster/drill', (call) => restore(deps, call, true)],
     ['GET /cluster/image-policy', (call) => imagePolicy(deps, call)],
     ['POST /cluster/image-policy', (call) => setImagePolicy(deps, call)],

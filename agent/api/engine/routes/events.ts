@@ -11,7 +11,7 @@ import type { EngineDeps } from '../deps.ts';
 import { usesHosts } from '../permissions.ts';
 import { anyOf, type Filters, labelsMatch, parseFilters, valuesIn } from '../query/filters.ts';
 import { isInRange, type TimeRange, timeRange } from '../query/times.ts';
-import type { WatchedKind, WatchStart } from '../types.ts';
+import type { WatchStart } from '../types.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock' | 'events' | 'log' | 'membership'>;
 
@@ -166,12 +166,6 @@ type EventSink = Readonly<{
   push: (event: EngineEvent) => void;
 }>;
 
-/** Returns the kinds to watch after a manager has rejected `kinds`, which omits the most recently added one. */
-function olderKinds(kinds: readonly WatchedKind[]): readonly WatchedKind[] {
-  const newest = (['location', 'volume'] as const).find((one) => kinds.includes(one)) ?? 'cluster';
-  return kinds.filter((kind) => kind !== newest);
-}
-
 /** Reports the cluster's changes while this host is a manager, and keeps retrying while it is not. Never throws. */
 async function watch(
   { access, clock, log, membership }: Deps,
@@ -183,7 +177,6 @@ async function watch(
   let lastNs = 0n;
   let start: WatchStart = sinceMs > 0 ? { kind: 'since', ms: sinceMs } : 'now';
   let { clusterId } = membership.localStatus();
-  let kinds: readonly WatchedKind[] = EVENT_KINDS;
   while (!signal.aborted) {
     const before = clusterId;
     clusterId = membership.localStatus().clusterId;
@@ -192,7 +185,7 @@ async function watch(
     let isPast = sinceMs > 0 && start !== 'now' && start.kind === 'since';
     try {
       const chunks: AsyncIterable<WatchChunk> | [] =
-        access.controlIfManager(caller)?.watch(kinds, start, signal) ?? [];
+        access.controlIfManager(caller)?.watch(EVENT_KINDS, start, signal) ?? [];
       for await (const { index, events, atMs } of chunks) {
         if (events.length === 0) {
           sink.past(past);
@@ -214,8 +207,6 @@ async function watch(
       if (!signal.aborted) log.debug('cluster event watch failed', { error: messageOf(error) });
       const isLost =
         isShoalError(error, 'failed-precondition') || isShoalError(error, 'invalid-argument');
-      // A manager that still runs an earlier version can watch fewer object kinds.
-      if (isShoalError(error, 'invalid-argument')) kinds = olderKinds(kinds);
       // The changes after the last index are no longer retained, or the index belongs to a discarded cluster state.
       if (isLost) start = 'now';
     }

@@ -29,7 +29,6 @@ export function oneOffRoutes({ access }: Pick<EngineDeps, 'access'>): Route[] {
         await change(call, 'create', id, {
           ...spec,
           service: call.params.id ?? '',
-          // These are not in the body, because older daemons reject unknown fields.
           allowSharedVolumes: isTrue(call.query.get('allowSharedVolumes')),
           isReplicaCommand: isTrue(call.query.get('replicaCommand')),
         });

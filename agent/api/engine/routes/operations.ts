@@ -53,12 +53,8 @@ export function operationRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
 const GRADES: readonly MemoryGrade[] = ['fits', 'may-not-fit', 'does-not-fit'];
 
 export function serverLossJson(loss: StackServerLoss): ServerLossJson {
-  const { stack, servers, advice, memory, memoryDetail, survives, reasons } = loss;
+  const { stack, servers, advice, memory, memoryDetail, survives, reasons, doubts } = loss;
   const grade = GRADES.find((one) => one === memory);
-  const isOutdated = survives === undefined && servers.length + loss.doubts.length === 0;
-  const doubts = isOutdated
-    ? ['the leader runs an earlier version, which checks less']
-    : loss.doubts;
   return {
     Stack: stack,
     Survives: survives === true,

@@ -4,7 +4,6 @@ import { LogCursor } from '../../../containers/runtime/streams/log-cursor.ts';
 
 /**
  * Yields the log lines in a message from a manager, with one message per line. Only one block at a time is decompressed.
- * A node sends single lines instead if it or its manager has an older version, and the oldest managers send no batches.
  */
 export function* linesOf(message: LogMessage): Generator<LogMessage[]> {
   let singles: LogMessage[] = [];

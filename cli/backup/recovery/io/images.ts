@@ -36,7 +36,7 @@ export async function missingImagesOf(
   // The stored credentials also apply to the temporary services that mount cluster volumes.
   engine.useLogins(async (image) => logins.get(image) || undefined);
   const unpublished = new Set(nodes.flatMap((one) => one.description?.images?.unpublished ?? []));
-  // Earlier versions did not record which images are in no registry.
+  // A backup can have nodes that did not report which images are in no registry.
   const hasReports = nodes.every(({ description }) => description?.images !== undefined);
   const errorOf = (path: string) =>
     engine.get(path).then(

@@ -31,8 +31,6 @@ export async function situationOf(engine: Engine): Promise<Situation> {
   const { Swarm } = await engine.get<InfoJson>('/info');
   const recovery = await readRecovery(engine).catch((error: unknown) => {
     if (!(error instanceof EngineError)) throw error;
-    // An older daemon would restore the cluster without holding its services.
-    if (error.status === 404) throw new Error('this daemon cannot recover a cluster: upgrade it');
     if (Swarm.LocalNodeState !== 'inactive') throw error;
   });
   if (recovery === undefined) return { kind: 'alone' };

@@ -4,7 +4,6 @@ import { messageOf } from '../../../../shared/errors.ts';
 import { hasSourceLabels } from '../../../../shared/model/autoscale/source-references.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
-import { ifUnsupported } from '../../../engine/io/problems.ts';
 import { printLine } from '../../../output/io/output.ts';
 
 /** Has the leader read each metric source of the services, and prints the values. Returns a warning for each error. */
@@ -27,10 +26,10 @@ type Reading = NonNullable<AutoscalingJson['Sources']>[number] & Readonly<{ serv
 async function readSources(engine: Engine, { ID, Spec }: ServiceJson): Promise<Reading[]> {
   const service = Spec.Name;
   try {
-    const state = await engine
-      .get<AutoscalingJson>(`/services/${ID}/autoscale?records=false&sources=true`)
-      .catch(ifUnsupported);
-    return (state?.Sources ?? []).map((reading) => ({ ...reading, service }));
+    const state = await engine.get<AutoscalingJson>(
+      `/services/${ID}/autoscale?records=false&sources=true`,
+    );
+    return (state.Sources ?? []).map((reading) => ({ ...reading, service }));
   } catch (error) {
     return [{ service, Name: 'its metric sources', Error: messageOf(error) }];
   }

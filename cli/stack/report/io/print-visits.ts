@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { addressText } from '../../../../shared/dashboard/route-text.ts';
 import type { VerdictJson } from '../../../../shared/docker/api/release.ts';
 import type { RouteJson, RoutesJson, VisitJson } from '../../../../shared/docker/api/routes.ts';
 import type { ServiceJson, TaskJson } from '../../../../shared/docker/api/swarm.ts';
@@ -8,13 +7,13 @@ import { PORT_PROBE_LABEL } from '../../../../shared/labels/names.ts';
 import { withPortRanges } from '../../../../shared/text/port-ranges.ts';
 import { printable } from '../../../../shared/text/text.ts';
 import type { Engine } from '../../../engine/io/engine.ts';
-import { ifUnsupported, readProblems } from '../../../engine/io/problems.ts';
+import { readProblems } from '../../../engine/io/problems.ts';
 import { isTerminal, printLine } from '../../../output/io/output.ts';
 import { lastOutput } from '../../../service/io/service-logs.ts';
 import { styled } from '../../../terminal/styled.ts';
 import type { Reporting } from '../reporting.ts';
 import { type Address, serviceAddresses, type UrlBase } from '../urls.ts';
-import { addressLine, isVisitOf, visitedUrl } from '../visit-text.ts';
+import { addressLine, isVisitOf, type VisitedRoutes, visitedUrl } from '../visit-text.ts';
 import type { GivenAdvice } from './given-advice.ts';
 
 /** The clocks of the leader and of a task's node differ slightly. */
@@ -39,22 +38,19 @@ export async function printVisits(
     warnings.push(`cannot ${action}: ${messageOf(error)}`);
     return undefined;
   };
-  // The URLs of routes are unknown without the port of the proxies, but the routes exist.
-  const ids = new Set(
-    serviceAddresses(services, { ...base, httpsPort: 443 }).map((one) => one.serviceId),
-  );
+  const ids = new Set(serviceAddresses(services, base).map((one) => one.serviceId));
   const query = [...ids].map((id) => `dns=${id}${verdict ? '' : `&probe=${id}`}`).join('&');
   const [listed, problems] = await Promise.all([
     ids.size > 0
       ? engine
           .get<RoutesJson>(`/routes?${query}`)
-          .catch(ifUnsupported)
+
           .catch(failed('visit the stack'))
       : undefined,
     readProblems(engine).catch(failed('read the problems of the stack')),
   ]);
   const Visits = verdict?.Addresses.flatMap(({ Visit }) => Visit ?? []);
-  const routes = Visits ? { Routes: [], Proxies: 0, ProxyProblems: [], ...listed, Visits } : listed;
+  const routes = Visits ? { Routes: listed?.Routes ?? [], Visits } : listed;
   const addresses = serviceAddresses(services, base);
   const lines = addresses.map((address) => addressLine(address, routes, verdict));
   for (const line of isTerminal() && !isVerbose ? withPortRanges(lines) : lines) {
@@ -64,13 +60,11 @@ export async function printVisits(
   if (ids.size === 0)
     printLine('  No public address: no service has "ports" or a host name in "x-http"');
 
-  const faults = routes?.Visits?.filter((visit) => visit.Error !== undefined);
+  const faults = routes?.Visits?.filter((visit) => visit.Error !== undefined) ?? [];
   warnings.push(
-    ...(faults === undefined
-      ? probeWarnings(routes)
-      : await Promise.all(
-          faults.map((visit) => visitWarning(engine, visit, services, addresses, advice)),
-        )),
+    ...(await Promise.all(
+      faults.map((visit) => visitWarning(engine, visit, services, addresses, advice)),
+    )),
   );
   const unanswered = services.filter((service) => isUnanswered(service, routes));
   const crashes = unanswered.map((service) =>
@@ -112,7 +106,7 @@ async function visitWarning(
 }
 
 /** Reports whether an address of a service has sent no response, although the service should have a task. */
-function isUnanswered({ ID }: ServiceJson, routes: RoutesJson | undefined): boolean {
+function isUnanswered({ ID }: ServiceJson, routes: VisitedRoutes | undefined): boolean {
   const isDown = (route: RouteJson) =>
     route.ServiceID === ID && route.ReadyBackends === 0 && route.DesiredBackends > 0;
   const isSilent = (visit: VisitJson) =>
@@ -133,15 +127,6 @@ async function crashWarning(
   const hasTty = task.Spec.ContainerSpec?.TTY === true;
   const summary = `${Spec.Name} does not respond, and a task has failed: ${task.Status.Err}`;
   return [printable(summary), ...(await lastOutput(engine, { id: task.ID, hasTty }))].join('\n');
-}
-
-/** Managers before version 0.6.0 report only the errors of their probes. */
-function probeWarnings(routes: RoutesJson | undefined): string[] {
-  return (routes?.Routes ?? []).flatMap((route) => {
-    const { ProbeError, ServiceName, Hosts } = route;
-    if (ProbeError === undefined || Hosts[0] === undefined) return [];
-    return `${addressText(Hosts[0], route)} does not work: ${ProbeError}. ${logAdvice(ServiceName)}`;
-  });
 }
 
 function logAdvice(service: string): string {

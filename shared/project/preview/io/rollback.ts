@@ -20,7 +20,7 @@ export type RollbackPreview = Readonly<{
   steps: readonly Readonly<{ kind: 'create' | 'update' | 'remove'; name: string }>[];
   /** The input of the plan. */
   change: SpecChange;
-  /** Why the nodes or the data would prevent the rollback. Older managers report that only in the release's warnings. */
+  /** Why the nodes or the data would prevent the rollback. */
   refusals: readonly string[];
   /** The plan for the files of writable binds. `refusals` includes its refusals, and the rollback needs its preparations. */
   binds: BindPlan;

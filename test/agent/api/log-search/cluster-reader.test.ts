@@ -73,10 +73,10 @@ function start(
   };
 }
 
-test('nodes that are down, too old or silent are named', async (t) => {
-  const old = remoteLog<AccessQuery, AccessRecord>(
+test('nodes that are down, failing or silent are named', async (t) => {
+  const failing = remoteLog<AccessQuery, AccessRecord>(
     ACCESS_LOG_ENDPOINT,
-    { send: async () => ({ kind: 'empty', status: 404 }) },
+    { send: async () => ({ kind: 'empty', status: 500 }) },
     TaskContainer.create(),
     { api: 48 } as Call,
   );
@@ -89,7 +89,7 @@ test('nodes that are down, too old or silent are named', async (t) => {
   };
   const nodes = [
     nodeOf('down', undefined),
-    nodeOf('old', old),
+    nodeOf('failing', failing),
     nodeOf('silent', silent),
     nodeOf('no-proxy', undefined, false),
   ];
@@ -98,7 +98,7 @@ test('nodes that are down, too old or silent are named', async (t) => {
   await done;
   t.deepEqual(seen.sort(), [
     'cannot read the access log of node down: the node is down',
-    'cannot read the access log of node old: the node runs an older version of Shoal: upgrade it',
+    'cannot read the access log of node failing: the node responded with status 500',
     'cannot read the access log of node silent: no response within 10 s',
   ]);
 });

@@ -5,7 +5,6 @@ import { recommendationJson } from '../../../../agent/api/recommend/report.ts';
 import { UsageHistory } from '../../../../agent/containers/usage/history.ts';
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { MIB } from '../../../../shared/docker/units.ts';
-import { ShoalError } from '../../../../shared/errors.ts';
 import { UsageNode } from '../../../../shared/gen/shoal/v1/advice.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import { usageProfile } from '../../../support/usage.ts';
@@ -21,14 +20,13 @@ async function response(status: number, body: string): Promise<Reply> {
 
 const NODES: Record<string, () => Promise<Reply>> = {
   good: () => response(200, JSON.stringify(PROFILES)),
-  old: () => response(404, '{"message":"page not found"}'),
-  oldest: () => Promise.reject(new ShoalError('unimplemented', 'runs Shoal 0.1.0')),
+  failing: () => response(500, '{"message":"failed"}'),
   silent: () => new Promise(() => undefined),
   malformed: () => response(200, '{"web":{"cpu":[]}}'),
   unrelated: () => Promise.reject(new Error('down')),
 };
 
-test('old, silent and faulty nodes are named, and their OOM kills come from the task history', async (t) => {
+test('silent and faulty nodes are named, and their OOM kills come from the task history', async (t) => {
   const clock = new ManualClock();
   const call = {
     caller: SOCKET_CALLER,
@@ -53,7 +51,11 @@ test('old, silent and faulty nodes are named, and their OOM kills come from the 
     ['web'],
   );
   await clock.advance(5_000);
-  const oomKills = ['good', 'old'].map((nodeId) => ({ nodeId, kills: 2, limitBytes: 400 * MIB }));
+  const oomKills = ['good', 'failing'].map((nodeId) => ({
+    nodeId,
+    kills: 2,
+    limitBytes: 400 * MIB,
+  }));
   const nodes = { serviceId: 'web', nodeIds: names.slice(0, -1), skippedNodes: 0, oomKills };
   const shown = recommendationJson({ id: 'web', spec: undefined }, nodes, await collecting);
   t.like(shown, {
@@ -64,8 +66,7 @@ test('old, silent and faulty nodes are named, and their OOM kills come from the 
   t.deepEqual(
     shown.Nodes.Missing.map(({ Hostname, Reason }) => `${Hostname}: ${Reason}`),
     [
-      'old: the node runs a version of Shoal that does not record usage',
-      'oldest: the node runs a version of Shoal that does not record usage',
+      'failing: the node responded with status 500',
       'silent: no response within 5 s',
       "malformed: the node's response is malformed",
     ],

@@ -72,8 +72,8 @@ const ROUTES: Route[] = [
 
 type Host = Readonly<{ place: TaskContainer; server: PeerServer }>;
 
-/** Starts a host. `isOld` simulates a version that does not support relayed calls from managers. */
-async function start(t: ExecutionContext, isOld = false): Promise<Host> {
+/** Starts a host. With `refusesCalls`, it does not serve the protocol for relayed calls. */
+async function start(t: ExecutionContext, refusesCalls = false): Promise<Host> {
   const tasks = new TaskServer(silentLog);
   tasks.open(engineDispatch(ROUTES));
   const accept = (socket: Parameters<typeof tasks.accept>[0]) => tasks.accept(socket);
@@ -84,7 +84,7 @@ async function start(t: ExecutionContext, isOld = false): Promise<Host> {
     finder: () => undefined,
     desk: new PeerRequestHandler({ images, finder: () => undefined, clock: systemClock }),
     isManager: (nodeId) => nodeId === 'manager',
-    ...(!isOld && { managers: { protocols: [TASKS_PROTOCOL], accept } }),
+    ...(!refusesCalls && { managers: { protocols: [TASKS_PROTOCOL], accept } }),
     clock: systemClock,
     log: silentLog,
   });
@@ -145,10 +145,10 @@ test('the error for an unreachable host names the host and the reason', async (t
   t.regex((await refusal({ address: '' })).message, /^cannot reach node h2: the node is down/);
   t.regex((await refusal({ address: '127.0.0.1:1' })).message, /ECONNREFUSED/);
   t.regex((await refusal({ nodeId: 'another' })).message, /a different node is listening at 127/);
-  const old = await start(t, true);
-  const error = await t.throwsAsync(() => by(manager).send(old.place, call({})));
+  const other = await start(t, true);
+  const error = await t.throwsAsync(() => by(manager).send(other.place, call({})));
   t.true(isShoalError(error, 'unimplemented'));
-  t.regex(error.message, /^node h2 runs Shoal 0\.1\.0/);
+  t.regex(error.message, /^node h2 does not serve the protocol/);
 });
 
 test('relayed files are streamed', async (t) => {

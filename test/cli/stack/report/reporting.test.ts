@@ -51,7 +51,7 @@ test('the answer about server loss changes with the risk, and not with the nodes
     ...{ NodeID: Hostname, Hostname, Services, Data, WithoutBackup: Data },
   });
   const answer = (fields: Partial<ServerLossJson>) =>
-    substanceOf({ Stack: 'shop', Servers: [], Advice: 'add managers', ...fields });
+    substanceOf({ Stack: 'shop', Survives: false, Servers: [], Advice: 'add managers', ...fields });
   const first = answer({ Servers: [server('h1', ['web'])] });
   t.is(answer({ Servers: [server('h1', ['web', 'worker'])], Memory: 'fits' }), first);
   t.is(answer({ Doubts: ['without h1, the managers have no quorum'] }), first);

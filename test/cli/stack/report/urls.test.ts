@@ -23,9 +23,7 @@ test('serviceUrls() lists routes, then redirects, then published ports', (t) => 
     '203.0.113.1:8080',
   ]);
   t.is(serviceUrls(services, { ...BASE, httpsPort: 8443 })[0], 'https://shop.test:8443/v1');
-  t.deepEqual(serviceUrls(services, { httpsPort: undefined, nodeAddress: undefined }), [
-    'NODE:8080',
-  ]);
+  t.is(serviceUrls(services, { ...BASE, nodeAddress: undefined }).at(-1), 'NODE:8080');
 });
 
 test('serviceUrls() does not name a node that may not serve a port', (t) => {

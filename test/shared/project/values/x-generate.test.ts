@@ -64,14 +64,13 @@ test('a cluster that cannot store values accepts a supplied one, and generates n
   t.throws(() => plan(''), { message: /cannot generate KEY for x-generate: too old/ });
 });
 
-test('only an older version counts as having no values', async (t) => {
+test('a failed read does not count as having no values', async (t) => {
   const read = (status: number) =>
     readValues(
       { get: () => Promise.reject(Object.assign(new Error('failed'), { status })) },
       'shop',
     );
-  for (const status of [404, 501]) t.regex((await read(status)).Obstacle ?? '', /upgrade/);
-  for (const status of [403, 500, 503]) await t.throwsAsync(read(status));
+  for (const status of [403, 404, 500, 503]) await t.throwsAsync(read(status));
 });
 
 test('a stored file has the same name in every clone', (t) => {

@@ -228,7 +228,7 @@ test('a stream fails if the server sends nothing within the deadline', async (t)
   await t.throwsAsync(reading, { code: 'deadline-exceeded' });
 });
 
-test('a client that grants no credit receives the whole stream, as older versions expect', async (t) => {
+test('a client that grants no credit receives the whole stream', async (t) => {
   const socket = connect(t.context.path);
   const call = encodeCall({ path: count.path, deadlineMs: undefined }, Buffer.from('20'));
   socket.write(Buffer.concat(frameParts(LINK.call, 1, call)));
