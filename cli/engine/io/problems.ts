@@ -1,7 +1,7 @@
 import type { ImbalanceJson } from '../../../shared/docker/api/imbalances.ts';
 import type { ProblemsJson } from '../../../shared/docker/api/problems.ts';
 import type { ServerLossJson } from '../../../shared/docker/api/server-loss.ts';
-import { type Engine, EngineError } from './engine.ts';
+import type { Engine } from './engine.ts';
 
 /** Returns the cluster's list of problems. */
 export function readProblems(engine: Pick<Engine, 'get'>): Promise<ProblemsJson> {

@@ -78,7 +78,7 @@ export const CLUSTER_VOLUMES: Section = {
               'SizeBytes?': integer('The size of the device.'),
               'Resync?': object({ RemainingBytes: integer(), TotalBytes: integer() }),
             }),
-            "The last reported state of each copy. It is unknown while the copy's node is down, and before Shoal 0.6.0.",
+            "The last reported state of each copy. It is unknown while the copy's node is down.",
           ),
         }),
       }),

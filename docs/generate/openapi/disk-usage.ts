@@ -13,9 +13,7 @@ export const DISK_USAGE: Section = {
       role: 'viewer',
       query: {
         'node?': array(string(), 'Host names or IDs. The default is all nodes.'),
-        'disksOnly?': boolean(
-          'Report only `Disks`, which needs no measurement. Nodes before 0.4.0 also report `Volumes`.',
-        ),
+        'disksOnly?': boolean('Report only `Disks`, which needs no measurement.'),
       },
       responses: returns('The result of each node.', ref('DiskUsage')),
     },

@@ -32,7 +32,6 @@ export const HTTP_ROUTES: Section = {
         'Referer?': string('The referring URL without user information and query.'),
         'Warning?': string('Set instead of the fields above, for example if lines were dropped.'),
         'Incomplete?': boolean('Set in a warning if the log of a node could not be read.'),
-        'Outdated?': boolean('Set in a warning if a node is too old to have an access log.'),
       },
       'A request or a warning.',
     ),
