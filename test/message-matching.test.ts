@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import test from 'ava';
 
 const ROOT = new URL('..', import.meta.url);
-const CONVERTERS = /^shared\/(gen\/|migrations\/|reasons\/(legacy|outside)\.ts)/;
+const CONVERTERS = /^shared\/(gen\/|migrations\/|reasons\/outside\.ts)/;
 
 /** The files that take apart a message to rewrite or to locate it, with the number of places. */
 const EXCEPTIONS: Readonly<Record<string, number>> = {
