@@ -3,9 +3,12 @@
 import type { Mount, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isSharedMount } from '../../../shared/model/volume/shared-mounts.ts';
 import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
+import { PREVIOUS_RELEASE } from '../../../shared/version.ts';
 import { foreignWrites } from '../../safety/foreign-writers.ts';
 import { unrestoredMount } from '../../safety/unrestored.ts';
 import { orderWarnings } from '../../safety/write-warnings.ts';
@@ -36,6 +39,25 @@ export function writerRefusals(
       ? `it would write to ${sharing.data} at the same time as ${sharing.from}, which is not in the Compose files: deploy with --prune to replace ${sharing.from}, or deploy both services together to share the data`
       : taker && unreachableWriter(view, taker, transitions);
     return reason === undefined ? [] : [refusalOf(entry, reason)];
+  });
+}
+
+/**
+ * Refuses a change that unmounts the volume for an image's `VOLUME` and removes the life cycle label. No supported client
+ * removes that label, and a client that is too old cannot be refused by its version if it does not send one.
+ */
+export function oldClientRefusals(entries: readonly Entry[]): Refusal[] {
+  return entries.flatMap((entry) => {
+    const { live, spec } = entry;
+    if (!spec || hasComposeLifecycle(spec.labels) || !hasComposeLifecycle(live?.spec?.labels))
+      return [];
+    const kept = new Set(spec.task?.container?.mounts.map(({ source }) => source));
+    const lost = live?.spec?.task?.container?.mounts.find(
+      ({ source }) => isAnonymousVolumeName(source) && !kept.has(source),
+    );
+    if (lost === undefined) return [];
+    const reason = `it would restart without its data in ${lost.target}, because this client is older than Shoal ${PREVIOUS_RELEASE}: upgrade the client, and deploy again`;
+    return [refusalOf(entry, reason)];
   });
 }
 

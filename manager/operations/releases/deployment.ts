@@ -11,6 +11,7 @@ import type { ReadView } from '../../store/types.ts';
 import type { Actor, Draft } from './changes.ts';
 import {
   foreignVolumeWarnings,
+  oldClientRefusals,
   previewRefusals,
   recoveryRefusals,
   secondStackRefusals,
@@ -83,6 +84,7 @@ export function dataRefusals(
   const ofPreview = isTemporary ? previewRefusals(view, stack, entries) : [];
   return [
     ...writerRefusals(view, entries, deployment.watched),
+    ...oldClientRefusals(entries),
     ...recoveryRefusals(view, entries),
     ...(ofPreview.length > 0 ? ofPreview : secondStackRefusals(view, stack, entries, deployment)),
     ...(protectsGroups ? groupRenameRefusals(entries) : []),

@@ -8,7 +8,9 @@ import {
   CreateReleaseRequest,
 } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { LIFECYCLE_LABELS } from '../../../../shared/model/service/lifecycle.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
+import { anonymousVolumeSource } from '../../../../shared/model/volume/derived-volumes.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
@@ -202,6 +204,20 @@ test('a left-over writer refuses a deployment, unless both services are declared
   await world.deploy([], added('backup', '/srv/data', 'db'));
   t.deepEqual([...overlaps], ['/var/run/docker.sock', '/srv/data']);
   overlaps.clear();
+});
+
+test("an unsupported client cannot unmount the volume for an image's VOLUME", async (t) => {
+  const { world } = t.context;
+  const source = anonymousVolumeSource(STACK, 'db', '/data');
+  const current = { labels: LIFECYCLE_LABELS };
+  await world.deploy([writer('db', source, 'db', current)]);
+  await t.throwsAsync(world.submit([spec('db', 'db')]), {
+    message: /shop_db: it would restart without its data in \/data, .* upgrade the client/,
+  });
+  t.is(sourceOf(world, 'db'), source);
+  // A current client keeps the labels when the image no longer has the VOLUME.
+  t.like(await world.deploy([spec('db', 'db', current)]), { state: 'deployed' });
+  t.like(await world.deploy([spec('db', 'other')]), { state: 'deployed' });
 });
 
 test("a temporary stack mounts another stack's volume only if it is external", async (t) => {
