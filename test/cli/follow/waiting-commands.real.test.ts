@@ -148,7 +148,6 @@ const TIMERS = {
   'engine/io/ssh-process.ts': 'waits for the last output of ssh',
   'follow/io/follow.ts': 'follows operations',
   'follow/io/interruptible.ts': 'limits the cleanup after Ctrl-C',
-  'maintenance/io/heartbeat.ts': 'changes the heartbeat period in steps',
   'migrate/io/verify.ts': 'gives a container time to fail',
   'provision/io/download.ts': 'ends a download that stalls',
   'provision/io/join.ts': 'repeats a join, before this host is in a cluster',

@@ -174,7 +174,7 @@ function plans(existing?: string): Script {
     if (Plan && Plan.State !== 'paused' && hasFinished())
       Plan = { ...Plan, State: existing ? 'cancelled' : 'completed' };
     const Phase = Plan && Plan.State === 'completed' ? 'done' : '';
-    const node = { ID: 'n1', Hostname: 'h1', Version: '0.3.0', FollowsPlans: true, Phase };
+    const node = { ID: 'n1', Hostname: 'h1', Version: '8.0.0', Phase };
     return { Plan, Nodes: [node] };
   };
 }
