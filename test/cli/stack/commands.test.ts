@@ -288,7 +288,8 @@ test.serial(
 
 test.serial('the ingress settings survive docker swarm update', async (t) => {
   await shoal(
-    'ingress',
+    'route',
+    'proxy',
     'update',
     '--constraint',
     'node.role==manager',
