@@ -8,7 +8,7 @@ import { type Host, TestCluster, until } from './support/cluster.ts';
 import { awaitMigration } from './support/upgrade-format.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
-const cluster = new TestCluster('e2e-upref', { SHOAL_LOCAL_RESOLVER: '127.0.0.1' });
+const cluster = new TestCluster('e2e-upre', { SHOAL_LOCAL_RESOLVER: '127.0.0.1' });
 const pathOf = ({ socket }: Host, name: string) => join(dirname(socket), name);
 test.afterEach.always(() => cluster.down());
 
