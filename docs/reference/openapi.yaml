@@ -821,7 +821,7 @@ paths:
                   type: integer
                   format: int64
                 ExpiresVolumes:
-                  description: With `ExpiresInMs`, the expiry also deletes the stack's own volumes. Send it only if the cluster has the feature `data-deletion`.
+                  description: With `ExpiresInMs`, the expiry also deletes the stack's own volumes.
                   type: boolean
                 Note:
                   description: One line of at most 500 characters, such as a commit.
@@ -834,10 +834,10 @@ paths:
                   description: Updates services even if that leaves them with too few ready replicas.
                   type: boolean
                 AllowDestructive:
-                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused.
                   type: boolean
                 KeepData:
-                  description: Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.
+                  description: Copies written data to the volume or host path that takes its path.
                   type: boolean
       responses:
         '200':
@@ -1095,7 +1095,7 @@ paths:
                   type: integer
                   format: int64
                 ExpiresVolumes:
-                  description: With `ExpiresInMs`, the expiry also deletes the stack's own volumes. Send it only if the cluster has the feature `data-deletion`.
+                  description: With `ExpiresInMs`, the expiry also deletes the stack's own volumes.
                   type: boolean
                 Note:
                   description: One line of at most 500 characters, such as a commit.
@@ -1108,10 +1108,10 @@ paths:
                   description: Updates services even if that leaves them with too few ready replicas.
                   type: boolean
                 AllowDestructive:
-                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused.
                   type: boolean
                 KeepData:
-                  description: Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.
+                  description: Copies written data to the volume or host path that takes its path.
                   type: boolean
       responses:
         '200':
@@ -1171,10 +1171,10 @@ paths:
                   description: Updates services even if that leaves them with too few ready replicas.
                   type: boolean
                 AllowDestructive:
-                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused. Older daemons reject the field, so send it only if the cluster has the feature `release-plans`.
+                  description: If false, a destructive change is refused. Without this field, neither such a change nor the replacement of several members of an availability group is refused.
                   type: boolean
                 KeepData:
-                  description: Copies written data to the volume or host path that takes its path. Send it only if the cluster has the feature `data-carries`.
+                  description: Copies written data to the volume or host path that takes its path.
                   type: boolean
       responses:
         '200':
@@ -2034,7 +2034,7 @@ paths:
             type: string
         - name: exclude
           in: query
-          description: A regular expression for the lines to omit. Requires Shoal 0.5.0.
+          description: A regular expression for the lines to omit.
           required: false
           schema:
             type: string
@@ -6161,7 +6161,7 @@ paths:
               type: string
         - name: disksOnly
           in: query
-          description: Report only `Disks`, which needs no measurement. Nodes before 0.4.0 also report `Volumes`.
+          description: Report only `Disks`, which needs no measurement.
           required: false
           schema:
             type: boolean
@@ -6390,7 +6390,7 @@ paths:
             type: boolean
       responses:
         '101':
-          description: The messages carry the terminal's input and output.
+          description: The messages carry the terminal's input and output. A message can have up to 4 MiB.
         default:
           $ref: '#/components/responses/Error'
   /exec/{id}/kill:
@@ -7030,6 +7030,10 @@ paths:
           headers:
             Shoal-Cluster:
               description: The cluster, or empty. If any request has this header, a host of another cluster rejects it with status 421.
+              schema:
+                type: string
+            Shoal-Version:
+              description: The daemon's version. Shoal's client sends its own version in this header with every request, and gets status 400 if it is too old.
               schema:
                 type: string
             Shoal-Node:
@@ -8315,9 +8319,6 @@ components:
         Incomplete:
           description: Set in a warning if the result lacks lines.
           type: boolean
-        Outdated:
-          description: Set in a warning if a node is too old to search its logs.
-          type: boolean
         NotFound:
           description: Set in a warning if a service, stack or task does not exist now.
           type: boolean
@@ -8397,9 +8398,6 @@ components:
           type: string
         Incomplete:
           description: Set in a warning if the log of a node could not be read.
-          type: boolean
-        Outdated:
-          description: Set in a warning if a node is too old to have an access log.
           type: boolean
     IngressSettings:
       type: object
@@ -8710,7 +8708,7 @@ components:
                   description: The node that has yet to check and apply the promotion of its copy.
                   type: string
                 States:
-                  description: The last reported state of each copy. It is unknown while the copy's node is down, and before Shoal 0.6.0.
+                  description: The last reported state of each copy. It is unknown while the copy's node is down.
                   type: array
                   items:
                     type: object
@@ -9021,7 +9019,7 @@ components:
                 - Phase
               additionalProperties: true
             DownRule:
-              description: The rule that set the deadline of a node that is down, such as `missed-heartbeats`.
+              description: The rule that set the deadline of a node that is down, such as `missed-heartbeats`, or `too-old` if its version is refused.
               type: string
           additionalProperties: true
       required:
@@ -9122,7 +9120,7 @@ components:
         - ReservedBytes
         - UnmeasuredTasks
     Reason:
-      description: The code of an error or message. Later versions add codes, and Docker and daemons before 0.5.0 send none.
+      description: The code of an error or message. Later versions add codes, and Docker sends none.
       type: object
       properties:
         Code:
@@ -9199,7 +9197,7 @@ components:
           items:
             type: string
         Verdict:
-          description: Present once the release has ended, if all managers had version 0.7.0 or later.
+          description: Absent until the release has ended, and if none was recorded.
           $ref: '#/components/schemas/Verdict'
         Services:
           description: The stack's services in the caller's scope.
@@ -9357,7 +9355,7 @@ components:
       required:
         - Warnings
     ReleaseCheck:
-      description: The response of `POST /stacks/{name}/check`. Versions before 0.5.0 return only `Refusals`.
+      description: The response of `POST /stacks/{name}/check`.
       type: object
       properties:
         Refusals:
@@ -9373,6 +9371,7 @@ components:
           $ref: '#/components/schemas/PlanFacts'
       required:
         - Refusals
+        - Warnings
     StackData:
       description: The response of `GET /stacks/{name}/volumes`.
       type: object
@@ -9453,6 +9452,11 @@ components:
           additionalProperties:
             type: string
           description: The content of each file in base64, by its path relative to the project.
+        Utf8Files:
+          type: object
+          additionalProperties:
+            type: string
+          description: UTF-8 copies, in base64, of the files that were stored in another encoding. Absent if the daemon or the leader runs 0.7.0.
         Logins:
           type: object
           additionalProperties:
@@ -9772,7 +9776,7 @@ components:
               format: int64
               description: Number of nodes with tasks of the service that were not queried.
             Missing:
-              description: Nodes with tasks of the service that are unreachable or too old.
+              description: Nodes with tasks of the service that are unreachable.
               type: array
               items:
                 type: object
@@ -9812,7 +9816,7 @@ components:
         Now:
           type: string
           format: date-time
-          description: The daemon's time, for the remaining lifetime of the certificates. Older daemons omit it.
+          description: The daemon's time, for the remaining lifetime of the certificates.
         Routes:
           type: array
           items:
@@ -9842,6 +9846,7 @@ components:
           items:
             $ref: '#/components/schemas/Visit'
       required:
+        - Now
         - Routes
         - Proxies
         - ProxyProblems
@@ -9858,7 +9863,7 @@ components:
           description: Fraction of memory in use.
           type: number
         Account:
-          description: Absent if the leader runs a version before 0.6.0, or has just been elected.
+          description: Absent if the leader has just been elected.
           $ref: '#/components/schemas/NodeAccount'
       required:
         - NodeID
@@ -9886,7 +9891,7 @@ components:
         Stack:
           type: string
         Survives:
-          description: Whether the stack is known to survive the loss of any one server. Absent before version 0.7.0.
+          description: Whether the stack is known to survive the loss of any one server.
           type: boolean
         Reasons:
           description: Why it is not, for programs. The list has at most 100 entries.
@@ -10021,6 +10026,7 @@ components:
           type: string
       required:
         - Stack
+        - Survives
         - Servers
         - Advice
     Operation:
@@ -10090,11 +10096,12 @@ components:
               - ServiceID
               - Reason
         NodesVersion:
-          description: Changes whenever a stored node changes. It is absent if the dashboard computed the summary itself.
+          description: Changes whenever a stored node changes.
           type: string
       required:
         - Nodes
         - Problems
+        - NodesVersion
     TaskPage:
       description: One page of tasks, and the number of tasks that match the search for each filter.
       type: object
@@ -10129,6 +10136,10 @@ components:
           $ref: '#/components/schemas/MaintenancePlan'
         Window:
           $ref: '#/components/schemas/RebootWindow'
+        Format:
+          type: integer
+          format: int64
+          description: The data format of the cluster's state.
         Nodes:
           type: array
           items:
@@ -10157,7 +10168,7 @@ components:
           items:
             $ref: '#/components/schemas/Interruption'
         Loss:
-          description: Present in the preview of a removal, unless the leader runs 0.5.0 or earlier.
+          description: Present in the preview of a removal.
           $ref: '#/components/schemas/NodeLoss'
         Stops:
           description: The services whose tasks a drain stops without a replacement. Present in the preview of a removal, if there are any.
@@ -10364,11 +10375,11 @@ components:
         - UseHosts
         - Method
     MissingContent:
-      description: The response of `MISSING_PATH`. `BuildInputs` is set if the host accepts `BuildInputsJson`.
+      description: The response of `MISSING_PATH`.
       type: object
       properties:
         BuildInputs:
-          description: Whether builds accept `Secrets`, `Contexts` and `NoCacheStages`.
+          description: Builds accept `Secrets`, `Contexts` and `NoCacheStages`. Clients of version 0.7.0 require this field.
           type: boolean
           const: true
         Layers:
@@ -10380,6 +10391,7 @@ components:
           items:
             type: string
       required:
+        - BuildInputs
         - Chunks
         - Layers
     ServiceImage:
@@ -10828,7 +10840,7 @@ components:
           items:
             type: string
         EmptyVolumes:
-          description: The entries of `Volumes` that are empty or have only disposable files. Absent if there is none, and before version 0.7.0.
+          description: The entries of `Volumes` that are empty or have only disposable files. Absent if there is none.
           type: array
           items:
             type: string
@@ -11509,7 +11521,7 @@ components:
           description: The node's version of Shoal.
           type: string
         FollowsPlans:
-          description: False if the node's version is too old for maintenance plans.
+          description: Always true. Without it, a client of 0.7.0 would upgrade the node over SSH.
           type: boolean
         Refusals:
           description: Why the host refuses an `upgrade` or a `reboot`, by the kind of plan.
@@ -11588,7 +11600,7 @@ components:
           items:
             type: string
         Inventory:
-          description: Absent if the leader or the node runs 0.6.0 or earlier.
+          description: Absent if the node has not reported its data yet.
           $ref: '#/components/schemas/Inventory'
       required:
         - Data
@@ -11749,10 +11761,6 @@ components:
           type: string
         Down:
           description: Set if the node is down.
-          type: boolean
-          const: true
-        Outdated:
-          description: Set if the node's version cannot look up sources.
           type: boolean
           const: true
       required:
@@ -12019,7 +12027,7 @@ components:
           type: boolean
           const: true
         MovedNodeKeys:
-          description: The nodes whose copy a move has outdated. Older managers omit this field and the next one.
+          description: The nodes whose copy a move has outdated.
           type: array
           items:
             type: string
@@ -12045,6 +12053,8 @@ components:
         - OtherNodeKeys
         - OtherDataKeys
         - LeftNodeKeys
+        - MovedNodeKeys
+        - Abandoned
     SourceStates:
       description: The states of the requested paths and volumes on one node, by path or volume name.
       type: object
@@ -12061,14 +12071,13 @@ components:
       type: object
       properties:
         State:
-          description: A node is `outdated` if it cannot update single files. It reports `unknown-version` if it needs `Files`.
+          description: A node reports `unknown-version` if it needs `Files`.
           type: string
           enum:
             - missing
             - current
             - compared
             - unknown-version
-            - outdated
             - unchecked
         Problem:
           description: The reason for the state `unchecked`.
