@@ -59,5 +59,7 @@ export async function publishRecords(
     const { Error: error, Names } = (await cluster.api(h1, 'GET', '/cluster/dns')).body as DnsJson;
     t.is(error, '');
     t.like(Names, [{ Host: SITE, State: 'created', Problem: '' }]);
+    // Knot stops with this test, and a later test would otherwise find the problem `dns-failing`.
+    await cluster.shoal(h1, 'dns', 'disable');
   };
 }
