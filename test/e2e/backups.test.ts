@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { digestOf } from '../../shared/shipped/io/package.ts';
+import { commitsSince } from '../support/released/fixture.ts';
 import { createRepository, RESTIC_PASSPHRASE, resticDirectory } from '../support/restic.ts';
 import { type Host, IMAGE, TestCluster, until } from './support/cluster.ts';
 
@@ -331,7 +332,7 @@ const RELEASED_TARGETS = [
   { commit: 'b03e9246', kind: 'directory', hasVolume: false, hasImages: false },
   { commit: '2ad154a9', kind: 'directory', hasVolume: true, hasImages: false },
   { commit: '16ae15a1', kind: 'directory', hasVolume: true, hasImages: true },
-  ...['7149fa48', 'b0dae96c', 'a48e61f88'].flatMap((commit) =>
+  ...commitsSince('7149fa48').flatMap((commit) =>
     ['directory', 'restic'].map((kind) => ({ commit, kind, hasVolume: true, hasImages: true })),
   ),
 ];

@@ -5,6 +5,8 @@
  * them before a release, and after a change to their subject.
  */
 export const NIGHTLY = [
+  // cold-upgrade.test.ts, which starts a cluster of 0.6.0, and test/released.test.ts.
+  'test/e2e/cold-upgrade-first.test.ts',
   // The unit tests of the dispatcher, the Raft transport and the client's version check.
   'test/e2e/upgrade-refusals.test.ts',
   // upgrade-plan.test.ts, which upgrades a smaller site.
@@ -49,6 +51,7 @@ export const NIGHTLY = [
  */
 export const SHORT = [
   'test/e2e/smoke.test.ts',
+  'test/released.test.ts',
   'test/manager/raft/io/{consensus,peer-transport,worker}.test.ts',
 ];
 

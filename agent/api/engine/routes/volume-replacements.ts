@@ -77,7 +77,7 @@ async function replace({ access, random }: Deps, call: Call): Promise<Reply> {
   );
 }
 
-function replacementJson(replacement: VolumeReplacement): VolumeReplacementJson {
+export function replacementJson(replacement: VolumeReplacement): VolumeReplacementJson {
   const { id, phase, problem, warnings, volumes } = replacement;
   return {
     ID: id,

@@ -7,6 +7,7 @@ import test from 'ava';
 import { verifyBackup } from '../../../../shared/backups/io/verify-backup.ts';
 import { openVolumeBackup } from '../../../../shared/backups/io/volume-backup.ts';
 import { backupHost, randomTrees } from '../../../support/backup-host.ts';
+import { commitsSince } from '../../../support/released/fixture.ts';
 
 const PASSPHRASE = 'correct horse';
 const released = (name: string) => new URL(`../../../support/released/${name}`, import.meta.url);
@@ -15,9 +16,9 @@ test('the manual and scheduled volume backups of every release are fully restore
   const host = await backupHost(t);
   const trees = await randomTrees(host.root);
   const archives = new Map<string, Buffer>();
-  for (const commit of ['b03e9246', '2ad154a9', '16ae15a1', '7149fa48', 'b0dae96c', 'a48e61f88'])
+  for (const commit of commitsSince('b03e9246'))
     archives.set(commit, await readFile(released(`${commit}-volume.tar.gz`)));
-  for (const commit of ['2ad154a9', '16ae15a1', '7149fa48', 'b0dae96c', 'a48e61f88']) {
+  for (const commit of commitsSince('2ad154a9')) {
     const open = () => createReadStream(released(`${commit}-volume.backup`));
     const { labels, header, archive } = await openVolumeBackup(
       open()[Symbol.asyncIterator](),
@@ -29,7 +30,7 @@ test('the manual and scheduled volume backups of every release are fully restore
   }
   const original = (await readFile(released('volume.txt'), 'utf8')).trim().split('\n');
   for (const [name, archive] of archives) {
-    const isZstd = ['b0dae96c-scheduled', 'a48e61f88-scheduled'].includes(name);
+    const isZstd = commitsSince('b0dae96c').some((commit) => name === `${commit}-scheduled`);
     const tar = isZstd ? zstdDecompressSync(archive) : gunzipSync(archive);
     t.deepEqual(await trees.describe(await host.restore(name, tar)), original, name);
   }

@@ -17,6 +17,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { tar } from '../../../fuzz/tar.ts';
 import { useCheapBackupKeys } from '../../../support/cheap-backup-keys.ts';
 import { secretFixture } from '../../../support/objects.ts';
+import { Fixture } from '../../../support/released/fixture.ts';
 import { HOUR_MS, scheduledCluster } from './support.ts';
 
 useCheapBackupKeys();
@@ -55,7 +56,7 @@ test('verification rejects a damaged, renamed or undecryptable backup of a volum
 });
 
 test('a backup from commit faa161a passes the verification', async (t) => {
-  const file = await readFile(new URL('../../../support/released/faa161a.backup', import.meta.url));
+  const file = await readFile(new Fixture(t, 'faa161a').path('cluster.backup'));
   const clusterId = /"clusterId":"(\w+)"/.exec(file.toString('latin1'))?.[1] ?? '';
   await t.notThrowsAsync(
     verifyBackup({ ...NAMED, clusterId, volume: '' }, Readable.from([file]), 'correct horse'),
