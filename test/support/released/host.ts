@@ -12,7 +12,10 @@ import {
 } from '../../../agent/containers/runtime/record.ts';
 import { readLogBlocks } from '../../../agent/containers/runtime/streams/io/log-files.ts';
 import type { Container } from '../../../agent/containers/runtime/types.ts';
-import { LocalVolumes } from '../../../agent/containers/volume/io/local-volumes.ts';
+import {
+  LocalVolumes,
+  type LocalVolumesDeps,
+} from '../../../agent/containers/volume/io/local-volumes.ts';
 import { migrateHost } from '../../../agent/host/migration/io/migrate.ts';
 import { ContainerRecord } from '../../../shared/gen/containerd/containers.ts';
 import { systemClock, systemRandom } from '../../../shared/io/system.ts';
@@ -100,7 +103,8 @@ export class RecordedHost {
   async compareVolumes(): Promise<readonly [released: Json, current: Json]> {
     const listed = this.#fixture.list('/volumes', 'Volumes', this.#name);
     const released = listed.filter((volume) => !('ClusterVolume' in volume));
-    const deps = { mounter: partialFake({}), clock: systemClock, random: systemRandom };
+    const mounter = partialFake<LocalVolumesDeps['mounter']>({});
+    const deps = { mounter, clock: systemClock, random: systemRandom };
     const current = await new LocalVolumes(join(this.stateDir, 'volumes'), deps).listRecorded();
     return [keyedBy('Name', released), keyedBy('Name', current.map(volumeJson))];
   }
