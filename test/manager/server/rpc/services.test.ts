@@ -244,7 +244,7 @@ test('service logs are streamed from the agent to a client on the local socket',
     false,
     new AbortController().signal,
   );
-  const message = (await first).value;
+  const message = (await first).value?.batch?.messages[0];
   t.is(Buffer.from(message?.data ?? '').toString(), 'hello');
   t.is(message?.nodeId, nodeId, 'the manager says who spoke');
   t.true((await stream.next()).done);
