@@ -105,14 +105,7 @@ function resticTarget(schedule: BackupSchedule): ResticTarget {
 export function backupPassphrase(data: Uint8Array): string {
   const passphrase = decodeText(data, 'backups: the passphrase secret').split('\n', 1)[0] ?? '';
   if (passphrase === '') throw invalidTarget('the first line of the passphrase secret is empty');
-  rejectRichText(passphrase, 'backups: the passphrase secret');
   return passphrase;
-}
-
-/** Throws if a passphrase is the first line of an RTF document, which is a header that anyone can guess. */
-export function rejectRichText(passphrase: string, subject: string): void {
-  if (!passphrase.startsWith('{\\rtf')) return;
-  throw new ShoalError('invalid-argument', `${subject} is rich text (RTF): save it as plain text`);
 }
 
 function invalidTarget(why: string): ShoalError {

@@ -1,4 +1,3 @@
-import { rejectRichText } from '../../../shared/backups/backup-target.ts';
 import { readTextFile } from '../../../shared/text/io/text-file.ts';
 import { promptHidden } from '../../terminal/io/prompt.ts';
 import {
@@ -28,7 +27,6 @@ export async function passphrase(
     const read = passphraseOfFile(text, bytes);
     if (read.value === '')
       throw new Error(`the first line of ${file} is empty: expected a passphrase`);
-    rejectRichText(read.value, file);
     return read;
   }
   const given = passphraseOf(process.env[VARIABLE] ?? '');

@@ -7,9 +7,12 @@ import { envOfFile } from '../../../shared/project/compose/env-file.ts';
 import { decodeText } from '../../../shared/text/decode.ts';
 import { fileReason, readTextFile } from '../../../shared/text/io/text-file.ts';
 
-/** Reads a token or key from a file. As a command-line argument, it would be visible to every user of the host. */
+/** Reads a token, key or password from a file. As a command-line argument, it would be visible to every user of the host. */
 export async function readToken(file: string): Promise<string> {
-  return (await readTextFile(file)).text.trim();
+  const token = (await readTextFile(file)).text.trim();
+  // The API would treat an empty password as a request to remove the password.
+  if (token === '') throw new Error(`${file === '-' ? 'the input' : file} is empty`);
+  return token;
 }
 
 /** Reads the variables of an `--env-file`. */

@@ -172,7 +172,7 @@ test('a passphrase file that is not UTF-8 opens existing backups, but encrypts n
 test('the header of an RTF document is not a passphrase', async (t) => {
   const file = join(await folder(t), 'pass');
   await writeFile(file, '{\\rtf1\\ansi\ncorrect horse}');
-  await t.throwsAsync(passphrase(file, true), { message: /pass is rich text \(RTF\)/ });
+  await t.throwsAsync(passphrase(file, true), { message: /pass\b.* is rich text \(RTF\)/ });
 });
 
 test('a passphrase from the environment is normalized, and a wrong passphrase is rejected', async (t) => {

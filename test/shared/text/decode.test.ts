@@ -39,6 +39,12 @@ test('decodeText() rejects all other text, and names its subject', (t) => {
     t.throws(() => decodeText(bytes, 'a.env'), NOT_UTF8, name);
 });
 
+test('decodeText() rejects rich text', (t) => {
+  t.throws(() => decodeText(Buffer.from('{\\rtf1\\ansi secret}'), 'a.txt'), {
+    message: 'a.txt is rich text (RTF): save it as plain text',
+  });
+});
+
 test("receivedText() accepts a UTF-8 file from Docker's client, and explains a UTF-16 file", (t) => {
   const sent = (form: keyof typeof SUPPORTED_FORMS) => SUPPORTED_FORMS[form]('key\n').toString();
   t.is(receivedText(sent('UTF-8 with a mark'), 'a.env'), 'key\n');
