@@ -2,7 +2,7 @@
 // for them, so yauzl only parses the archive.
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { inflateRawSync } from 'node:zlib';
+import { crc32, inflateRawSync } from 'node:zlib';
 import { fromRandomAccessReaderPromise, RandomAccessReader } from 'yauzl';
 import { messageOf } from '../../errors.ts';
 
@@ -13,10 +13,14 @@ const MAX_FILE_BYTES = 64 << 20;
 export async function* zipFiles(path: string): AsyncGenerator<{ name: string; content: Buffer }> {
   const file = openSync(path, 'r');
   try {
-    const zip = await fromRandomAccessReaderPromise(new FileReader(file), fstatSync(file).size);
+    // yauzl validates the names that it decodes as paths for an extraction, which does not happen here.
+    const zip = await fromRandomAccessReaderPromise(new FileReader(file), fstatSync(file).size, {
+      decodeStrings: false,
+    });
     if (zip.entryCount > MAX_FILES) throw new Error('it has too many files');
     for await (const entry of zip.eachEntry()) {
-      const { fileName: name, compressedSize, uncompressedSize } = entry;
+      const { compressedSize, uncompressedSize } = entry;
+      const name = entry.fileNameRaw.toString();
       if (name.endsWith('/')) continue;
       if (Math.max(compressedSize, uncompressedSize) > MAX_FILE_BYTES)
         throw new Error(`${name} is too large`);
@@ -26,10 +30,10 @@ export async function* zipFiles(path: string): AsyncGenerator<{ name: string; co
       const data = Buffer.alloc(compressedSize);
       readSync(file, data, 0, compressedSize, fileDataStart);
       const maxOutputLength = Math.max(1, uncompressedSize);
-      yield {
-        name,
-        content: entry.compressionMethod === 0 ? data : inflateRawSync(data, { maxOutputLength }),
-      };
+      const content =
+        entry.compressionMethod === 0 ? data : inflateRawSync(data, { maxOutputLength });
+      if (crc32(content) !== entry.crc32) throw new Error(`${name} has a wrong checksum`);
+      yield { name, content };
     }
   } catch (cause) {
     const why = messageOf(cause);

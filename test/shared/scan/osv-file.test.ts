@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deflateRawSync } from 'node:zlib';
+import { crc32, deflateRawSync } from 'node:zlib';
 import test from 'ava';
 import { osvRecords } from '../../../shared/scan/io/osv-file.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -18,6 +18,7 @@ function zipOf(files: Readonly<Record<string, string>>, long = false): Buffer {
     const data = deflateRawSync(text);
     const common = Buffer.alloc(26);
     common.writeUInt16LE(8, 4);
+    common.writeUInt32LE(crc32(text), 10);
     common.writeUInt32LE(data.length, 14);
     common.writeUInt32LE(text.length, 18);
     common.writeUInt16LE(name.length, 22);
@@ -70,6 +71,7 @@ test('records are read from every supported database format', async (t) => {
   t.is(await idsIn('lines', `${a}\n${b}\n\n`), 'A B');
   const files = { 'A.json': a, 'notes.txt': 'no', 'B.json': b };
   t.is(await idsIn('zip', zipOf(files)), 'A B');
+  t.is(await idsIn('paths', zipOf({ '../A.json': a, '/B.json': b })), 'A B');
   t.is(await idsIn('long zip', zipOf(files, true)), 'A B');
 });
 
@@ -83,6 +85,8 @@ test('an invalid database file is rejected instead of being treated as empty', a
   t.regex(await idsIn('bad json', zipOf({ 'A.json': '{' })), /^FILE, A.json is not JSON: /);
   const whole = zipOf({ 'A.json': a, 'B.json': b });
   t.regex(await idsIn('cut', whole.subarray(0, 60)), /^FILE is a damaged .*: download it again$/);
+  whole.writeUInt32LE(1, whole.indexOf('PK\x01\x02') + 16);
+  t.regex(await idsIn('changed', whole), /A.json has a wrong checksum/);
 });
 
 test('a file in a zip cannot exceed its declared size or the limit', async (t) => {
