@@ -39,6 +39,8 @@ export function backupStatusOf(
   if (backupSchedule === undefined) return backupStatus;
   if (backupSchedule.suspended && backupSchedule.requests !== before?.backupSchedule?.requests)
     throw precondition(SUSPENDED_TEXT);
+  const requests = before?.backupSchedule?.requests ?? 0;
+  if (backupSchedule.target === '' && backupSchedule.requests > requests) throw invalid(NO_TARGET);
   if (backupSchedule.pruneRequests !== before?.backupSchedule?.pruneRequests) {
     if (backupSchedule.suspended) throw precondition(SUSPENDED_TEXT);
     if (backupSchedule.target === '') throw invalid(NO_TARGET);
@@ -62,12 +64,6 @@ export function backupStatusOf(
     pruneRequests: undefined,
   });
   if (sameValue(settings(backupSchedule), settings(before?.backupSchedule))) {
-    if (
-      backupSchedule.target === '' &&
-      backupSchedule.requests !== before?.backupSchedule?.requests
-    ) {
-      throw invalid(NO_TARGET);
-    }
     return backupStatus && { ...backupStatus, shrunk };
   }
   check(backupSchedule, store);

@@ -77,6 +77,9 @@ test('the leader backs up on schedule, reports failures and removes old backups'
     stop.signal,
   );
   t.is(metric('shoal_backup_failed'), undefined);
+  await t.throwsAsync(set(BackupSchedule.fromPartial({ requests: 1 })), {
+    message: /no backup target is configured/,
+  });
   await set(schedule);
   await clock.advance(3600_000);
   await soon(() => told.length === 1, 90_000);
