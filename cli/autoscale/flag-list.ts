@@ -5,7 +5,8 @@ import { SOURCES } from '../../shared/model/autoscale/sources.ts';
  * Keys of a metric source. Queries can contain commas, so a comma ends a value only if one of these keys follows it.
  */
 const SOURCE_KEYS = ['name', ...new Set(SOURCES.flatMap(leavesOf))];
-const SEPARATOR = new RegExp(`,(?=(?:${SOURCE_KEYS.join('|')})=)`);
+/** A comma inside braces separates the labels of a Prometheus query, whatever their names are. */
+const SEPARATOR = new RegExp(`,(?=(?:${SOURCE_KEYS.join('|')})=)(?![^{}]*})`);
 
 /** Parses a list such as `address=redis:6379,key=jobs`. Throws an Error that names the flag. */
 export function readFlagList(flag: string, text: string): Record<string, string> {

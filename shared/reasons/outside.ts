@@ -2,7 +2,7 @@
 
 const ERRORS = {
   // Docker's API and BuildKit. Shoal uses the same words, because Docker's clients match them.
-  'no-route': /^page not found$/,
+  'no-route': /^page not found\b/,
   'not-a-manager': /^This node is not a swarm manager/,
   'mode-change': /^service mode change is not allowed$/,
   'out-of-sequence': /out of sequence/,

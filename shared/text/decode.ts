@@ -16,7 +16,10 @@ export function decodeText(bytes: Uint8Array, subject = 'the file'): string {
   if (text.includes('\0')) throw notUtf8(subject);
   // TextEdit saves this format by default. Its markup would silently become part of a password.
   if (text.startsWith('{\\rtf'))
-    throw new ShoalError('invalid-argument', `${subject} is rich text (RTF): save it as plain text`);
+    throw new ShoalError(
+      'invalid-argument',
+      `${subject} is rich text (RTF): save it as plain text`,
+    );
   return text.replace(/\r\n?/g, '\n');
 }
 

@@ -493,6 +493,14 @@ export function errorOf(
   const { text, reason } = errorIn(body);
   // The daemon adds the `rpc error` prefix only because Docker's clients match on it.
   const [, code = '', message = ''] = /^(?:rpc error: code = (\w+) desc = )?(.*)/s.exec(text) ?? [];
+  if (status === 404 && isOutsideError('no-route', message)) {
+    const cause =
+      'it is Docker, or an older version of Shoal. Check DOCKER_HOST and "shoal context ls"';
+    return new EngineError(
+      status,
+      `${message}: the daemon does not support ${path.split('?', 1)[0]}, so ${cause}`,
+    );
+  }
   const isNoManager = status === 503 && isOutsideError('not-a-manager', message);
   if (isNoManager && !expectsManager) return new NotManagerError(status, message);
   const isUnanswered =
