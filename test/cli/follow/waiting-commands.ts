@@ -487,7 +487,7 @@ export const SCENARIOS: readonly Scenario[] = [
         if (call.endsWith('/renew')) isRequested = true;
         if (call !== CERTIFICATES) return call.endsWith('/renew') ? {} : undefined;
         const isRenewed = isRequested && hasFinished();
-        const state = { NotAfter: isRenewed ? 'later' : 'soon' };
+        const state = isRenewed ? { ID: 'b', NotAfter: 'later' } : { ID: 'a', NotAfter: 'soon' };
         const RenewalRequested = isRequested && !isRenewed;
         return { Certificates: [{ Host: 'shop.test', RenewalRequested, ...state }] };
       };

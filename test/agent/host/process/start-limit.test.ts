@@ -1,5 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
 import test from 'ava';
 import { cpuDemandMs } from '../../../../agent/host/process/io/cpu-demand.ts';
 import { StartLimit } from '../../../../agent/host/process/start-limit.ts';
@@ -37,7 +39,10 @@ test('CPU demand increases for a busy process but not for a sleeping one', async
   const sleeps = spawn('sleep', ['60']);
   t.teardown(() => [computes, sleeps].map((child) => child.kill()));
   await Promise.all([once(computes, 'spawn'), once(sleeps, 'spawn')]);
-  while (cpuDemandMs(computes.pid ?? 0) < 300) await new Promise((done) => setTimeout(done, 20));
-  t.true(cpuDemandMs(sleeps.pid ?? 0) < 300);
+  // The demand includes the wait for a CPU, which can be long while `sleep` starts on a busy machine.
+  while (!readFileSync(`/proc/${sleeps.pid}/stat`, 'utf8').includes('(sleep) S')) await pause(20);
+  const [busyMs, idleMs] = [cpuDemandMs(computes.pid ?? 0), cpuDemandMs(sleeps.pid ?? 0)];
+  while (cpuDemandMs(computes.pid ?? 0) < busyMs + 300) await pause(20);
+  t.true(cpuDemandMs(sleeps.pid ?? 0) < idleMs + 300);
   t.is(cpuDemandMs(2 ** 30), 0);
 });
