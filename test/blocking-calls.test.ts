@@ -60,6 +60,7 @@ const SYNCHRONOUS = [
   'agent/network/proxy/io/{installed-haproxy,launcher,process-tree}.ts',
   'agent/settings/io/{directory-locks,host-config-file}.ts',
   'manager/api/audit/io/audit-file.ts',
+  'manager/operations/migration/io/kept-snapshot.ts',
   'manager/raft/io/directory-disk.ts',
   'manager/server/startup/io/forced-recovery.ts',
   'shared/backups/io/restic-process.ts',

@@ -50,7 +50,7 @@ test.after.always(() => rmSync(files.dir, { recursive: true }));
 const TLS = { caSecret: 'ca' };
 
 /** Starts a node whose container number N forwards every port to `ports[N]`, or refuses connections if that is 0. */
-async function startNode(t: ExecutionContext, ports: readonly number[], isOld: boolean) {
+async function startNode(t: ExecutionContext, ports: readonly number[]) {
   const links = { open: 0, total: 0 };
   const list = async () =>
     ports.map(
@@ -80,7 +80,7 @@ async function startNode(t: ExecutionContext, ports: readonly number[], isOld: b
     signatures: async () => [],
     finder: () => undefined,
     isManager: () => true,
-    ...(!isOld && { managers: { protocols: [TASKS_PROTOCOL], accept } }),
+    managers: { protocols: [TASKS_PROTOCOL], accept },
     clock,
     log,
   });
@@ -90,8 +90,8 @@ async function startNode(t: ExecutionContext, ports: readonly number[], isOld: b
 }
 
 /** Returns the dialer of a service without tasks. Task number N of the service `queue` has the address 10.0.1.N. */
-async function setUp(t: ExecutionContext, ports: readonly number[], isOld = false) {
-  const { port, links } = await startNode(t, ports, isOld);
+async function setUp(t: ExecutionContext, ports: readonly number[]) {
+  const { port, links } = await startNode(t, ports);
   const task = { networks: [{ target: 'net' }] };
   const worker = serviceFixture({ spec: { name: 'worker', task } });
   const queue = serviceFixture({ spec: { name: 'queue', task } });
@@ -224,7 +224,6 @@ test.serial('an overlay address is used only if a service has returned it', asyn
   }
 });
 
-test.serial('errors name a source without tasks, and a node that is too old', async (t) => {
+test.serial('errors name a source without tasks', async (t) => {
   t.regex(await failure((await setUp(t, [])).redis('queue')), /queue has no running, healthy task/);
-  t.regex(await failure((await setUp(t, [0], true)).redis('queue')), /node h2 runs Shoal 0\.1\.0/);
 });
