@@ -1,8 +1,6 @@
 // The JSON records of a host. Each function is a `Rewrite`.
 
-const TASK_ID_LABEL = 'com.docker.swarm.task.id';
-const SERVICE_NAME_LABEL = 'com.docker.swarm.service.name';
-const STACK_LABEL = 'com.docker.stack.namespace';
+import { SERVICE_NAME_LABEL, STACK_LABEL, TASK_ID_LABEL } from '../../../labels/names.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
