@@ -107,14 +107,14 @@ export async function restoreVolume(
   await sendArchive(engine, volumePath(volume), countBytes(await inputStream(path), progress));
 }
 
-/** Uploads an archive, and prints the warnings of the daemon. */
+/** Uploads an archive, and prints the daemon's warnings. The routes for images and shipped files return none, or no body. */
 export async function sendArchive(
   engine: Engine,
   path: string,
   archive: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const response = await engine.send(path, archive, TAR);
-  const { Warnings } = JSON.parse(response) as { Warnings: readonly string[] };
+  const response = (await engine.send(path, archive, TAR)) || '{}';
+  const { Warnings = [] } = JSON.parse(response) as { Warnings?: readonly string[] };
   for (const warning of Warnings) showWarning(warning);
 }
 
