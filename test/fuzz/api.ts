@@ -110,7 +110,10 @@ async function variablesOf(host: SealedHost, route: string): Promise<Variables> 
   if (!/nodes|tasks|services|secrets|configs|swarm/.test(kind ?? '')) return variables;
   const first = async (path: string) => (await host.read<Stored[]>(path))[0];
   variables.node = (await first('/nodes'))?.ID ?? '';
-  variables.task = (await first('/tasks?filters={"service":["running"]}'))?.ID ?? '';
+  // A mutated name such as `0` can be a prefix of the service's random ID, so a request can have removed the service.
+  const isRemoved = (await host.call('GET', '/services/running')).status === 404;
+  const filter = isRemoved ? '' : '?filters={"service":["running"]}';
+  variables.task = (await first(`/tasks${filter}`))?.ID ?? '';
   variables.secret = (await first(`/secrets?filters={"name":["${TARGET}"]}`))?.ID ?? '';
   const path =
     { swarm: '/swarm', nodes: `/nodes/${variables.node}` }[kind ?? ''] ?? `/${kind}/${TARGET}`;

@@ -137,6 +137,8 @@ function* ofSpread(view: ReadView, { id, spec }: Service, tasks: readonly Task[]
   if (free.some((to) => failed.filter(({ nodeId }) => nodeId === to.id).length > 1)) return;
   for (const { id: to } of free) {
     for (const { nodeId: from } of tasks) {
+      // No task moves from a paused node.
+      if (view.get('node', from)?.spec?.availability === NodeAvailability.PAUSE) continue;
       const keyOf = zoneOf(from) === zoneOf(to) ? String : zoneOf;
       const count = (at: string) =>
         tasks.filter(({ nodeId }) => keyOf(nodeId) === keyOf(at)).length;
