@@ -112,7 +112,14 @@ function swarmEvent(change: WatchEvent): SwarmEvent | undefined {
 }
 
 /** The parts of a node's description that change with its workload, and that its representation in the API does not show. */
-const INTERNALS = ['contents', 'images', 'isCpuSaturated', 'listeners', 'peers'] as const;
+const INTERNALS = [
+  'contents',
+  'images',
+  'isCpuSaturated',
+  'listeners',
+  'peers',
+  'written',
+] as const;
 
 function changesOnlyInternals({ action, previous }: WatchEvent, node: Node): boolean {
   const before = action === 'update' && previous?.kind?.$case === 'node' && previous.kind.value;

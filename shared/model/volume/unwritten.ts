@@ -21,6 +21,16 @@ export function unwrittenOn(
   );
 }
 
+/**
+ * Reports whether a node's last report lists a volume as written. This is not the opposite of `unwrittenOn`, because a volume
+ * is in neither list until its node has checked it. With `copyId`, a report about another copy does not count.
+ */
+export function isWrittenOn(node: Node | undefined, volume: string, copyId?: string): boolean {
+  return (node?.description?.written?.volumes ?? []).some(
+    (one) => one.name === volume && (copyId === undefined || one.copyId === copyId),
+  );
+}
+
 /** Reports whether a task mounts a volume that can be unwritten. */
 export function mountsDerivedVolume(spec: TaskSpec | undefined): boolean {
   return (spec?.container?.mounts ?? []).some(

@@ -1055,6 +1055,14 @@ export interface NodeDescription {
   unwritten?:
     | UnwrittenVolumes
     | undefined;
+  /** Absent if the node has no such volume, or has not checked yet. */
+  written?:
+    | WrittenVolumes
+    | undefined;
+  /** Absent if the node has mounted no file server. */
+  fileServers?:
+    | FileServerPaths
+    | undefined;
   /** Features that this node's version supports and earlier versions do not, such as `users` in the replicated state. */
   features: string[];
   /** Optional overlay network features that the node supports, such as ipv6, encrypted and allow-from. */
@@ -1348,6 +1356,26 @@ export interface UnwrittenVolume {
   copyId: string;
   /** False if the volume replaces the bind of a single file. */
   isDirectory: boolean;
+}
+
+/** The volumes of a node that could be unwritten, but hold data. A volume in neither list has not been checked. */
+export interface WrittenVolumes {
+  /** At most 512 entries. */
+  volumes: WrittenVolume[];
+}
+
+export interface WrittenVolume {
+  name: string;
+  /** Empty if the volume has no record. */
+  copyId: string;
+}
+
+/** The host paths of a node that are on file servers, such as NFS. The longest entry that contains a path applies to it. */
+export interface FileServerPaths {
+  /** Mount points of file servers, and symbolic links that lead to one. At most 128 entries. */
+  paths: string[];
+  /** Mount points of other file systems below `paths`. */
+  localPaths: string[];
 }
 
 export interface NodeStorage {
@@ -10576,6 +10604,8 @@ function createBaseNodeDescription(): NodeDescription {
     imagePort: undefined,
     images: undefined,
     unwritten: undefined,
+    written: undefined,
+    fileServers: undefined,
     features: [],
     networkFeatures: [],
     wireguardKey: undefined,
@@ -10647,6 +10677,12 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.unwritten !== undefined) {
       UnwrittenVolumes.encode(message.unwritten, writer.uint32(370).fork()).join();
+    }
+    if (message.written !== undefined) {
+      WrittenVolumes.encode(message.written, writer.uint32(378).fork()).join();
+    }
+    if (message.fileServers !== undefined) {
+      FileServerPaths.encode(message.fileServers, writer.uint32(386).fork()).join();
     }
     for (const v of message.features) {
       writer.uint32(98).string(v!);
@@ -10853,6 +10889,22 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             }
 
             message.unwritten = UnwrittenVolumes.decode(reader, reader.uint32());
+            continue;
+          }
+          case 47: {
+            if (tag !== 378) {
+              break;
+            }
+
+            message.written = WrittenVolumes.decode(reader, reader.uint32());
+            continue;
+          }
+          case 48: {
+            if (tag !== 386) {
+              break;
+            }
+
+            message.fileServers = FileServerPaths.decode(reader, reader.uint32());
             continue;
           }
           case 12: {
@@ -11124,6 +11176,12 @@ export const NodeDescription: MessageFns<NodeDescription> = {
       : undefined;
     message.unwritten = (object.unwritten !== undefined && object.unwritten !== null)
       ? UnwrittenVolumes.fromPartial(object.unwritten)
+      : undefined;
+    message.written = (object.written !== undefined && object.written !== null)
+      ? WrittenVolumes.fromPartial(object.written)
+      : undefined;
+    message.fileServers = (object.fileServers !== undefined && object.fileServers !== null)
+      ? FileServerPaths.fromPartial(object.fileServers)
       : undefined;
     message.features = object.features?.map((e) => e) || [];
     message.networkFeatures = object.networkFeatures?.map((e) => e) || [];
@@ -13026,6 +13084,195 @@ export const UnwrittenVolume: MessageFns<UnwrittenVolume> = {
     message.name = object.name ?? "";
     message.copyId = object.copyId ?? "";
     message.isDirectory = object.isDirectory ?? false;
+    return message;
+  },
+};
+
+function createBaseWrittenVolumes(): WrittenVolumes {
+  return { volumes: [] };
+}
+
+export const WrittenVolumes: MessageFns<WrittenVolumes> = {
+  encode(message: WrittenVolumes, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.volumes) {
+      WrittenVolume.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WrittenVolumes {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWrittenVolumes();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.volumes.push(WrittenVolume.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<WrittenVolumes>): WrittenVolumes {
+    return WrittenVolumes.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WrittenVolumes>): WrittenVolumes {
+    const message = createBaseWrittenVolumes();
+    message.volumes = object.volumes?.map((e) => WrittenVolume.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseWrittenVolume(): WrittenVolume {
+  return { name: "", copyId: "" };
+}
+
+export const WrittenVolume: MessageFns<WrittenVolume> = {
+  encode(message: WrittenVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.copyId !== "") {
+      writer.uint32(18).string(message.copyId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WrittenVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWrittenVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.copyId = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<WrittenVolume>): WrittenVolume {
+    return WrittenVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WrittenVolume>): WrittenVolume {
+    const message = createBaseWrittenVolume();
+    message.name = object.name ?? "";
+    message.copyId = object.copyId ?? "";
+    return message;
+  },
+};
+
+function createBaseFileServerPaths(): FileServerPaths {
+  return { paths: [], localPaths: [] };
+}
+
+export const FileServerPaths: MessageFns<FileServerPaths> = {
+  encode(message: FileServerPaths, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.paths) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.localPaths) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FileServerPaths {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFileServerPaths();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.paths.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.localPaths.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FileServerPaths>): FileServerPaths {
+    return FileServerPaths.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FileServerPaths>): FileServerPaths {
+    const message = createBaseFileServerPaths();
+    message.paths = object.paths?.map((e) => e) || [];
+    message.localPaths = object.localPaths?.map((e) => e) || [];
     return message;
   },
 };
