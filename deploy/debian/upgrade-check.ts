@@ -14,9 +14,9 @@ export function upgradeCheck(
 ): string {
   const socket = `${runDirectory}/shoal.sock`;
   const get = (path: string) => `${apiRequest({ socket, path, timeoutSeconds: 30 })} 2>/dev/null`;
-  const rebootChecks = MIGRATIONS.map(
-    ({ host }) =>
-      `sh -c ${[host.rebootCheck, 'sh', stateDirectory, runDirectory].map(quote).join(' ')}`,
+  const rebootChecks = MIGRATIONS.flatMap(({ host }) => host ?? []).map(
+    ({ rebootCheck }) =>
+      `sh -c ${[rebootCheck, 'sh', stateDirectory, runDirectory].map(quote).join(' ')}`,
   );
   return String.raw`# dpkg also runs this script to undo a failed upgrade, which must not fail.
 [ "$1" = install ] || [ "$1" = upgrade ] || exit 0

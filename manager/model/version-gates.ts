@@ -12,7 +12,7 @@ import { requireAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
 import { precondition } from './errors.ts';
 
-/** The gate of the current data format. It stays in the table until a newer format replaces it. */
+/** The gate of the current data format. It stays in the table until a release has a newer format. */
 export const FORMAT_FEATURE: Feature = formatFeature(CURRENT_FORMAT);
 
 /** Throws ShoalError `failed-precondition` if a node has to be upgraded before the cluster can use the feature. */
@@ -56,7 +56,7 @@ export function unsupportedFeatureInUse(
 }
 
 function* featuresInUse(view: ReadView): Generator<Feature, void, void> {
-  if (view.format === CURRENT_FORMAT) yield FORMAT_FEATURE;
+  yield* gatedFeatures().filter((one) => one === formatFeature(view.format));
   for (const { spec } of view.all('network')) yield* usedFeatures('network', spec);
   for (const { spec } of view.all('service')) yield* usedFeatures('service', spec);
   for (const { spec } of view.all('secret')) yield* usedFeatures('secret', spec);

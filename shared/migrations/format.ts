@@ -5,7 +5,7 @@ import { SHOAL_VERSION } from '../version.ts';
 export const FIRST_FORMAT = 1;
 
 /** The format of the store, of cluster backups and of a host's files. It is the format of the last entry of `MIGRATIONS`. */
-export const CURRENT_FORMAT = 2;
+export const CURRENT_FORMAT = 3;
 
 /** Returns the name of the feature that a manager announces if it supports the format. */
 export function formatFeature<Format extends number>(format: Format): `format-${Format}` {

@@ -8,7 +8,8 @@ export type ObjectOf<K extends Table> = { [Each in Kind as Each['$case']]: Each[
 export type Migration = Readonly<{
   format: number;
   store: StoreMigration;
-  host: HostMigration;
+  /** Absent if the data of a host is the same in both formats. */
+  host?: HostMigration;
 }>;
 
 /** The part for the replicated store and for restored cluster backups. Every replica runs it, so it must be pure. */

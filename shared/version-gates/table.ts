@@ -60,6 +60,13 @@ const TABLE = {
   },
   'format-2': {
     title: 'data format 2',
+    usage: 'Automatic. The migration to format 3 includes this format.',
+    since: '0.8.0',
+    detect: {},
+    requiredInLog: true,
+  },
+  'format-3': {
+    title: 'data format 3',
     usage:
       "Automatic. The leader migrates the cluster's state once all managers support the format.",
     since: '0.8.0',

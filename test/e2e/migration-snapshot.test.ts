@@ -50,7 +50,7 @@ test.serial('the previous release stops at the migration in a log and in a snaps
   await logged("migrated the cluster's state");
 
   await restart(RELEASED);
-  await logged('cannot apply an entry that needs the feature format-2');
+  await logged('cannot apply an entry that needs the feature format-3');
   await restart(ROOT);
   await cluster.ready(h1, 1);
   await cluster.ok(h1, 'swarm update --snapshot-interval 1');
@@ -90,7 +90,7 @@ test.serial('the previous release restores the kept snapshot, also after autoloc
 
   const h2 = await cluster.add('h2', '--root', RELEASED);
   await t.throwsAsync(restore(h2, migrated, `${plain}/passphrase`), {
-    message: /unsupported backup format 2/,
+    message: /unsupported backup format 3/,
   });
   for (const copy of [plain, locked]) {
     await restore(h2, `${copy}/cluster.backup`, `${copy}/passphrase`);

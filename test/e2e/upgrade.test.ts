@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { CURRENT_FORMAT } from '../../shared/migrations/format.ts';
+import { FIRST_FORMAT } from '../../shared/migrations/format.ts';
 import { PREVIOUS_COMMIT, releasedVersion } from '../support/released-version.ts';
 import { askHosts } from './support/ask-hosts.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
@@ -113,7 +113,7 @@ test('a cluster of the previous release is upgraded without a lost request', asy
   await cluster.ok(h1, 'node update --availability drain h3');
   await until('h3 to be drained', async () => (await containersOf(h3)).join() === '');
   await cluster.running(h1, 'web', 6);
-  t.is((await maintenanceOf(cluster))?.Format, CURRENT_FORMAT - 1, 'the migration waits for h3');
+  t.is((await maintenanceOf(cluster))?.Format, FIRST_FORMAT, 'the migration waits for h3');
   await underRequests(async () => {
     await restart(h3);
     await awaitMigration(cluster);

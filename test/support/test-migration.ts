@@ -65,3 +65,9 @@ export const TEST_MIGRATION: Migration = {
       })),
   },
 };
+
+/** Leads to the current format in two steps, which are pending together. */
+export const TEST_MIGRATIONS: readonly Migration[] = [
+  TEST_MIGRATION,
+  { format: 3, store: { conversions: [] } },
+];

@@ -9,7 +9,7 @@ import { sleep } from '../../../shared/clock.ts';
 import type { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import { StoreSnapshotChunk, StoreTransaction } from '../../../shared/gen/shoal/v1/store.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
-import { TEST_MIGRATION } from '../../support/test-migration.ts';
+import { TEST_MIGRATIONS } from '../../support/test-migration.ts';
 import { startRaft } from '../cluster/raft.ts';
 import { Process, type World } from '../cluster/world.ts';
 import { NodeDisk } from '../node-disk.ts';
@@ -58,13 +58,13 @@ export class Manager {
   }
 
   get features(): string[] {
-    return FEATURES.filter((name) => this.isUpgraded || name !== 'format-2');
+    return FEATURES.filter((name) => this.isUpgraded || !name.startsWith('format-'));
   }
 
   start(start: NodeStart = { kind: 'restart' }): void {
     const { world, code, oracle, managers } = this.#deps;
     const process = new Process(world, this.host);
-    const store = new code.Store({ migrations: this.isUpgraded ? [TEST_MIGRATION] : [] });
+    const store = new code.Store({ migrations: this.isUpgraded ? TEST_MIGRATIONS : [] });
     const stateMachine = this.#stateMachine(store, oracle.follow(this, store));
     const compaction = {
       snapshotEveryEntries: world.random.pick([5, 20, 200]),

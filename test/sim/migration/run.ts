@@ -3,6 +3,7 @@ import { Store } from '../../../manager/store/store.ts';
 import { createAction, updateAction } from '../../../manager/store/tables.ts';
 import { NodeRole } from '../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../shared/ids.ts';
+import { CURRENT_FORMAT } from '../../../shared/migrations/format.ts';
 import { nodeFixture } from '../../support/objects.ts';
 import { applyDirect } from '../../support/store.ts';
 import { type Breach, World } from '../cluster/world.ts';
@@ -108,7 +109,8 @@ class Upgrade {
     world.network.mendAll();
     const stores = () =>
       this.#managers.filter((one) => one.hasJoined).map(({ running }) => running?.store);
-    const isMigrated = () => stores().every((store) => store?.format === 2 && store.index > 0);
+    const isMigrated = () =>
+      stores().every((store) => store?.format === CURRENT_FORMAT && store.index > 0);
     for (let ms = 0; ms < SETTLE_WITHIN_MS && !isMigrated(); ms += 1_000) await this.#work(1_000);
     await this.#work(3_000);
     await world.run(15_000);

@@ -24,6 +24,7 @@ export async function checkHostFormat({ stateDir, runDir }: HostDirectories): Pr
   // `join` normalizes the paths in the same way as those in the arguments of running processes.
   const directories = [stateDir, runDir].map((path) => join(path, '.'));
   for (const { host } of await pendingMigrations(stateDir)) {
+    if (host === undefined) continue;
     const refusal = await runChecked('sh', ['-c', host.rebootCheck, 'sh', ...directories]);
     if (refusal !== '') throw new ShoalError('failed-precondition', refusal.trim());
   }
@@ -41,12 +42,15 @@ export async function migrateHost(
   log: Log,
   replace: ReplaceFile = replaceFile,
 ): Promise<void> {
-  for (const migration of await pendingMigrations(stateDir)) {
+  const migrations = await pendingMigrations(stateDir);
+  for (const [at, migration] of migrations.entries()) {
     const { format, host } = migration;
+    // A disk fault can be ignored only for the last format, so an earlier one is recorded only before another conversion.
+    const isRecorded = format === CURRENT_FORMAT || migrations[at + 1]?.host !== undefined;
     try {
       const data = hostData({ stateDir, runDir, containers, replace, log }, format - 1);
-      await host.convert(data, migration);
-      await recordFormat(stateDir, format, replace, log);
+      await host?.convert(data, migration);
+      if (isRecorded) await recordFormat(stateDir, format, replace, log);
     } catch (error) {
       throw new ShoalError(
         'internal',
@@ -54,7 +58,7 @@ export async function migrateHost(
         { cause: error },
       );
     }
-    log.info('migrated the stored data of this host', { format });
+    if (isRecorded) log.info('migrated the stored data of this host', { format });
   }
 }
 

@@ -1,0 +1,9 @@
+import type { Migration } from '../types.ts';
+
+/** Gives each copy of a volume its own record, and binds each slot to the copies that it uses. */
+export const FORMAT_3: Migration = {
+  format: 3,
+  store: {
+    conversions: [],
+  },
+};
