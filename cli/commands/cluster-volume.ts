@@ -12,6 +12,7 @@ import { type Engine, isNotFound } from '../engine/io/engine.ts';
 import { createOnce, repeat } from '../follow/io/repeat.ts';
 import { printLine, printOutput, warn } from '../output/io/output.ts';
 import { announceRemoval } from '../output/io/removal.ts';
+import { removeOutdated } from '../volume/io/remove-outdated.ts';
 import {
   clusterPartOf,
   findClusterVolume,
@@ -151,14 +152,27 @@ export const rm = command({
       value: 'NODE',
       about: 'Remove a local volume from this node instead of the connected host',
     },
+    outdated: {
+      about:
+        'Keep the volume, and remove its outdated copies from all nodes. "shoal volume revert" can then no longer return to their content',
+    },
     ...WAIT_FLAGS,
   },
   waits: true,
   failover: 'never',
-  examples: ['shoal volume rm pgdata', 'shoal volume rm --node h2 shop-pr-12_data'],
+  examples: [
+    'shoal volume rm pgdata',
+    'shoal volume rm --node h2 shop-pr-12_data',
+    'shoal volume rm --outdated shop_pgdata',
+  ],
   async run({ engine, flags, rest }) {
     const wait = waiter(engine, flags);
-    for (const name of requireArguments(rest, 'a volume')) {
+    const names = requireArguments(rest, 'a volume');
+    if (flags.outdated) {
+      if (flags.force) throw new UsageError('--force cannot be combined with --outdated');
+      return removeOutdated(engine, names, flags.node, wait);
+    }
+    for (const name of names) {
       if (flags.node !== undefined) {
         if (flags.force) throw new UsageError('--force cannot be combined with --node');
         announceRemoval(engine, `volume ${name} on node ${flags.node}`);

@@ -1,10 +1,24 @@
 import type { VolumeOverviewJson } from '../../shared/docker/api/volume-overview.ts';
+import {
+  listedCopies,
+  listedVolumes,
+  replacedCopies,
+  replacedText,
+  replacingNames,
+} from '../../shared/volumes/listing.ts';
 import { volumeTexts } from '../../shared/volumes/row-text.ts';
 import { coverageCells } from '../backup/coverage-text.ts';
 import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Group } from '../command-line/command.ts';
 import { ALLOW_DOWNTIME } from '../command-line/downtime-flag.ts';
-import { clearProgress, printLine, printList, showBytes, warn } from '../output/io/output.ts';
+import {
+  clearProgress,
+  inform,
+  printLine,
+  printList,
+  showBytes,
+  warn,
+} from '../output/io/output.ts';
 import { untilStopped } from '../output/io/until-stopped.ts';
 import { withVolumeNames } from '../project/io/short-names.ts';
 import { moveVolume } from '../volume/io/move-volume.ts';
@@ -16,11 +30,19 @@ import { use } from './volume-use.ts';
 const ls = command({
   name: 'ls',
   about: 'List the volumes of all nodes with their size, location, health, service and last backup',
-  flags: { cluster: { about: 'List only replicated and CSI volumes' } },
-  examples: ['shoal volume ls', 'shoal volume ls --cluster --format json'],
+  flags: {
+    all: {
+      short: 'a',
+      about:
+        'List each copy in its own row, including the outdated ones. JSON always has all copies',
+    },
+    cluster: { about: 'List only replicated and CSI volumes, including the outdated ones' },
+  },
+  examples: ['shoal volume ls', 'shoal volume ls --all', 'shoal volume ls --cluster --format json'],
   async run({ engine, flags }) {
     const path = `/cluster/volumes?backups=1${flags.cluster ? '&cluster=1' : ''}`;
     const { Volumes, Warnings, OmitsLocal } = await engine.get<VolumeOverviewJson>(path);
+    const listsCopies = flags.all || flags.cluster || flags.format === 'json';
     printList(flags, Volumes, {
       headings: [
         'NAME',
@@ -33,8 +55,8 @@ const ls = command({
         'SOURCE',
         'LAST BACKUP',
       ],
-      rows: Volumes.map((row) => {
-        const { size, used, nodes, health } = volumeTexts(row);
+      rows: (listsCopies ? listedCopies : listedVolumes)(Volumes).map(({ summary: row, nodes }) => {
+        const { size, used, health } = volumeTexts(row);
         return [
           row.Name,
           row.Driver,
@@ -46,6 +68,11 @@ const ls = command({
         ];
       }),
     });
+    const replaced = listsCopies ? [] : replacedCopies(Volumes);
+    if (replaced.length > 0)
+      inform(
+        `not listed: ${replacedText(replaced)}, from moves, renames and restores. "shoal volume ls --all" lists them.\nTo delete them, run "shoal volume rm --outdated ${replacingNames(replaced).join(' ')}"`,
+      );
     for (const warning of Warnings) warn(warning);
     if (OmitsLocal && !flags.cluster)
       warn(

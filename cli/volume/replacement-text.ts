@@ -73,12 +73,12 @@ export function revertedContents(
       return { Volume: original, Node: node, FromVolume: name };
     if (last === undefined)
       throw new Error(
-        `volume ${name} was not replaced recently: give the name of a set-aside copy from "shoal volume ls" instead`,
+        `volume ${name} was not replaced recently: give the name of a set-aside copy from "shoal volume ls --all" instead`,
       );
     return last.Volumes.filter(isOwn).map(({ NodeID, NodeName, PreviousNodeName, SetAside }) => {
       if (PreviousNodeName !== '')
         throw new Error(
-          `volume ${name} was restored on ${NodeName}, and its previous content is on ${PreviousNodeName}: if that node is up, run "shoal volume use ${name} ${PreviousNodeName}". If the volume has moved there since, revert its set-aside copy from "shoal volume ls" instead`,
+          `volume ${name} was restored on ${NodeName}, and its previous content is on ${PreviousNodeName}: if that node is up, run "shoal volume use ${name} ${PreviousNodeName}". If the volume has moved there since, revert its set-aside copy from "shoal volume ls --all" instead`,
         );
       return { Volume: name, Node: NodeID, FromVolume: SetAside };
     });

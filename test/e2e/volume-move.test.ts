@@ -143,7 +143,11 @@ test.serial('--keep-data carries every logged write to a renamed volume and back
     numbers,
     numbers.map((_, index) => index + 1),
   );
-  t.regex(await cluster.shoal(manager, 'volume', 'ls'), /keep_new.*keep_old-outdated-/s);
+  t.regex(await cluster.shoal(manager, 'volume', 'ls', '--all'), /keep_new.*keep_old-outdated-/s);
+  t.notRegex(await cluster.shoal(manager, 'volume', 'ls'), /^keep_(new|old-)/m);
+  await cluster.shoal(manager, 'volume', 'rm', '--outdated', 'keep_old');
+  const listed = await cluster.shoal(manager, 'volume', 'ls', '--all');
+  t.deepEqual(listed.match(/^keep_(new|old)\S*/gm), ['keep_old']);
   await cluster.shoal(manager, 'stack', 'rm', 'keep');
 });
 

@@ -284,6 +284,7 @@ export class EngineHost {
   storeUsage: HostDiskUsageJson = { Disks: [], Stores: [], Volumes: [] };
   diskUsage: DiskUsage = HEALTHY_DISK;
   readonly self: Node;
+  readonly volumes: LocalVolumes;
   /** The host's cluster status. Tests replace it to simulate a worker or a host outside a cluster. */
   localStatus: LocalNodeStatus;
   readonly membershipCalls: unknown[] = [];
@@ -372,6 +373,7 @@ export class EngineHost {
         onChange: (change) => this.events.publish(volumeEvent(change)),
       });
     const volumes = volumesIn('volumes');
+    this.volumes = volumes;
     const farVolumes = volumesIn('far-volumes');
     const lifecycle = new Lifecycle({
       runtime: eventedRuntime(this.runtime, this.events),

@@ -629,6 +629,26 @@ test.serial('the volumes page shows local and cluster volumes with their health'
   await row(page, 'volumes', 'cache').waitFor({ state: 'detached' });
 });
 
+test.serial(
+  'the volumes page has one row for a volume, and removes its outdated copy',
+  async (t) => {
+    const { host, engine, page, server } = t.context;
+    await engine.post('/volumes/create', { Name: 'notes' });
+    await host.volumes.setAside(await host.volumes.get('notes'), 'notes-outdated-20270101-1200');
+    await engine.post('/volumes/create', { Name: 'notes' });
+    await page.goto(server.url);
+    await page.getByRole('link', { name: 'Volumes' }).click();
+    await page.getByText('1 outdated copy of volume notes').waitFor();
+    t.is(await row(page, 'volumes', 'notes').count(), 1);
+    await page.getByRole('button', { name: 'Show all copies' }).click();
+    await row(page, 'volumes', 'notes-outdated-').waitFor();
+    await page.getByRole('button', { name: 'Remove outdated copies' }).click();
+    await page.getByRole('button', { name: 'Remove', exact: true }).click();
+    await row(page, 'volumes', 'notes-outdated-').waitFor({ state: 'detached' });
+    t.is(await row(page, 'volumes', 'notes').count(), 1);
+  },
+);
+
 test.serial('the volumes page names the service that prevents a removal', async (t) => {
   const { engine, page, server } = t.context;
   const Mounts = [{ Type: 'volume', Source: 'rows', Target: '/data' }];

@@ -13,6 +13,7 @@ import {
   withForceUpdate,
 } from '../../shared/model/service/restart.ts';
 import { removeStack } from '../../shared/project/steps/apply.ts';
+import { replacedText } from '../../shared/volumes/listing.ts';
 import { type Action, scaledTo, tasksText } from '../actions.ts';
 import type { Restorable } from '../backups.ts';
 import type { NodeRow, ServiceRow } from '../model.ts';
@@ -169,6 +170,23 @@ export function removeVolume({ ID, Name, Nodes }: VolumeRowJson, nodeId: string)
     button: 'Remove',
     isDanger: true,
     run: () => remove(`${host}volumes/${ID || `${encodeURIComponent(Name)}?local=1&unused=1`}`),
+  };
+}
+
+export function removeOutdatedCopies(copies: readonly VolumeRowJson[], nodeId: string): Action {
+  const remaining = new Set(copies);
+  return {
+    title: 'Remove outdated copies',
+    effect: () =>
+      `Permanently deletes ${replacedText(copies)}. The current copies are kept. You can no longer revert the restores that have replaced this content.`,
+    button: 'Remove',
+    isDanger: true,
+    run: async () => {
+      for (const copy of remaining) {
+        await removeVolume(copy, nodeId).run(0);
+        remaining.delete(copy);
+      }
+    },
   };
 }
 

@@ -1,4 +1,5 @@
 import { h } from 'preact';
+import { useState } from 'preact/hooks';
 import type { Level } from '../../shared/dashboard/tasks.ts';
 import type {
   VolumeHealth,
@@ -6,8 +7,15 @@ import type {
   VolumeRowJson,
 } from '../../shared/docker/api/volume-overview.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import {
+  type ListedVolume,
+  listedCopies,
+  listedVolumes,
+  replacedCopies,
+  replacedText,
+} from '../../shared/volumes/listing.ts';
 import { isNearlyFull, volumeTexts } from '../../shared/volumes/row-text.ts';
-import { removeVolume } from '../io/actions.ts';
+import { removeOutdatedCopies, removeVolume } from '../io/actions.ts';
 import { changeDeniedReason } from '../permissions.ts';
 import { List } from './list.ts';
 import { matches } from './overview.ts';
@@ -38,10 +46,17 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
   });
   const { last: listed } = polled;
   const problem = outdatedText(polled);
-  const rows = (listed?.Volumes ?? []).filter((row) => {
+  const [listsCopies, setListsCopies] = useState(false);
+  const all = listed?.Volumes ?? [];
+  const volumes = listedVolumes(all);
+  const isMatch = (row: VolumeRowJson) => {
     const { nodes, health } = volumeTexts(row);
     return matches(query, row.Name, row.Driver, stackOf(row), nodes, health, usersText(row));
-  });
+  };
+  const rows = (listsCopies ? listedCopies(all) : volumes).filter(({ copies }) =>
+    copies.some(isMatch),
+  );
+  const replaced = replacedCopies(all).filter(isMatch);
   const warnings = listed?.Warnings ?? [];
   const more = warnings.length - MAX_WARNINGS;
   const problems = [
@@ -51,30 +66,49 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
   ];
   // The message of a healthy volume is the reason why its move waits, which is too long for its row.
   const waiting = rows
+    .map(({ summary }) => summary)
     .filter(({ Health, Message }) => Health === 'healthy' && Message !== '')
     .slice(0, MAX_WARNINGS)
     .map(({ Name, Message }) => `${Name}: ${Message}`);
-  const removeButton = (row: VolumeRowJson) =>
+  const deniedReason = ({ Name: name, Labels: labels }: VolumeRowJson) =>
+    changeDeniedReason(session.caller, 'volume', { name, labels });
+  const rowButton = ({ summary, copies }: ListedVolume) =>
+    copies.length > 1
+      ? h(ActionButton, { label: 'Copies', onClick: () => setListsCopies(true) })
+      : h(ActionButton, {
+          label: 'Remove…',
+          deniedReason: deniedReason(summary),
+          onClick: () => confirm(removeVolume(summary, listed?.NodeID ?? '')),
+        });
+  const aside =
+    volumes.length < all.length &&
     h(ActionButton, {
-      label: 'Remove…',
-      deniedReason: changeDeniedReason(session.caller, 'volume', {
-        name: row.Name,
-        labels: row.Labels,
-      }),
-      onClick: () => confirm(removeVolume(row, listed?.NodeID ?? '')),
+      label: listsCopies ? 'Group by volume' : 'Show all copies',
+      onClick: () => setListsCopies(!listsCopies),
     });
   return h(
     Panel,
-    { name: 'page', title: 'Volumes', ...(listed && { count: rows.length }) },
+    { name: 'page', title: 'Volumes', aside, ...(listed && { count: rows.length }) },
+    replaced.length > 0 &&
+      h(
+        'p',
+        { class: 'problem notice', role: 'status' },
+        `Moves, renames and restores have left ${replacedText(replaced)}. `,
+        h(ActionButton, {
+          label: 'Remove outdated copies…',
+          deniedReason: replaced.map(deniedReason).find(Boolean),
+          onClick: () => confirm(removeOutdatedCopies(replaced, listed?.NodeID ?? '')),
+        }),
+      ),
     listed?.OmitsLocal && h('p', { class: 'problem notice', role: 'status' }, OMITS_LOCAL),
     waiting.map((text) => h('p', { key: text, class: 'problem notice' }, text)),
     problems.map((text) => h('p', { key: text, class: 'problem', role: 'alert' }, text)),
     rows.length > 0 && h(Headings, { kind: 'volume', texts: HEADINGS }),
-    h(List<VolumeRowJson>, {
+    h(List<ListedVolume>, {
       label: 'volumes',
       items: rows,
       rowHeight: 52,
-      keyOf: ({ ID, Name, Nodes }) => ID || `${Nodes[0]?.ID}/${Name}`,
+      keyOf: ({ summary: { ID, Name, Nodes } }) => ID || `${Nodes[0]?.ID}/${Name}`,
       empty: listed
         ? emptyText(query, listed.OmitsLocal ? 'No cluster volumes.' : 'No volumes.')
         : '',
@@ -83,7 +117,7 @@ export function Volumes({ shared }: Readonly<{ shared: ViewContext }>) {
           'div',
           { class: 'cells volume' },
           ...cellsOf(row),
-          h('span', { class: 'act' }, removeButton(row)),
+          h('span', { class: 'act' }, rowButton(row)),
         ),
     }),
   );
@@ -95,8 +129,8 @@ function usersText({ Unused, Users = [] }: VolumeRowJson): string {
   return Users.map(({ Service }) => Service).join(', ');
 }
 
-function cellsOf(row: VolumeRowJson) {
-  const { size, used, nodes, health } = volumeTexts(row);
+function cellsOf({ summary: row, nodes }: ListedVolume) {
+  const { size, used, health } = volumeTexts(row);
   const needsAttention = isNearlyFull(row) || row.Message !== '';
   const healthy = needsAttention ? 'busy' : row.Unused ? 'off' : 'ok';
   const level = row.Health === 'healthy' ? healthy : LEVELS[row.Health];

@@ -10,6 +10,7 @@ import {
   type VolumeObjects,
   volumeOverview,
 } from '../../../shared/volumes/overview.ts';
+import { withReplacements } from '../../../shared/volumes/replaced-copies.ts';
 import { withUnused } from '../../../shared/volumes/unused.ts';
 import {
   readBackupFacts,
@@ -73,7 +74,8 @@ export async function readVolumeOverview(
     ...(!usesHosts(call.caller) && { OmitsLocal: true as const }),
   };
   if (backupFacts === undefined) return overview;
-  const covered = withCoverage(Volumes, { ...objects, ...backupFacts, locations, reports });
+  const rows = withCoverage(Volumes, { ...objects, ...backupFacts, locations, reports });
+  const covered = withReplacements(rows, locations, [own, ...reports]);
   // A caller with a scope does not see all services, so a volume without its services can be in use.
   const marksUnused = isTrue(call.query.get('unused')) && call.caller.scope.length === 0;
   return {

@@ -90,6 +90,11 @@ export type VolumeRowJson = Readonly<{
   Users?: readonly VolumeUserJson[];
   /** Set if the request has `unused`, and it is known that no service and no standalone container mounts the volume. */
   Unused?: true;
+  /**
+   * For an outdated copy that nothing mounts, the name of the volume that has replaced it. Set only together with `Users`, and
+   * only while the current copies of that volume are available.
+   */
+  ReplacedBy?: string;
   Backup?: Readonly<{
     /** Why the backup schedule leaves the volume out. */
     Omitted?: Omission;

@@ -90,6 +90,56 @@ test('backup create volume names the node that has the volume', async (t) => {
   await t.throwsAsync(shoal('backup create volume none a.tar'), { message: /no such volume/ });
 });
 
+const copy = (Name: string, node: string, Copy: string, ReplacedBy?: string) => ({
+  ID: '',
+  Name,
+  Driver: 'local',
+  Nodes: [{ ID: `n-${node}`, Hostname: node, Role: 'local' }],
+  Copy,
+  UsedBytes: 1024,
+  Health: 'healthy',
+  Message: '',
+  ReplacedBy,
+});
+const COPIES = [
+  copy('data', 'h1', 'left behind'),
+  copy('data', 'h2', 'outdated', 'data'),
+  copy('data', 'h3', 'current'),
+  copy('data-outdated-20270101-1200', 'h3', 'outdated', 'data'),
+  copy('data-outdated-20270102-1200', 'h3', 'outdated'),
+  copy('files', 'h1', 'current'),
+  copy('uploads', 'h1', 'outdated', 'files'),
+];
+
+test('volume ls prints the command that removes exactly the copies that it does not list', async (t) => {
+  const { shoal, removed } = await daemon(t, {
+    '/cluster/volumes': { Volumes: COPIES, Warnings: [] },
+  });
+  const { stdout, stderr } = await shoal('volume ls');
+  t.deepEqual(stdout.match(/^[a-z]\S+/gm), ['data', 'data-outdated-20270102-1200', 'files']);
+  t.regex(stdout, /2KiB +h3 \(current\), h1 \(left behind\)/);
+  t.regex(stderr, /3 outdated copies of 2 volumes \(3KiB\)/);
+  const result = await shoal(/run "shoal (.*)"/.exec(stderr)?.[1] ?? '');
+  t.deepEqual(removed, [
+    '/nodes/n-h2/volumes/data',
+    '/nodes/n-h3/volumes/data-outdated-20270101-1200',
+    '/nodes/n-h1/volumes/uploads',
+  ]);
+  t.regex(result.stderr, /data-outdated-20270102-1200 on h3 was kept/);
+  t.is((await shoal('volume ls --all')).stdout.match(/^[a-z]/gm)?.length, COPIES.length);
+  t.is(JSON.parse((await shoal('volume ls --format json')).stdout).length, COPIES.length);
+});
+
+test('volume rm --outdated removes nothing for an unknown name, and only the copies of --node', async (t) => {
+  const { shoal, removed } = await daemon(t, {
+    '/cluster/volumes': { Volumes: COPIES, Warnings: [] },
+    '/nodes/h2': { ...NODE, ID: 'n-h2' },
+  });
+  await t.throwsAsync(shoal('volume rm --outdated data typo'), { message: /no such volume: typo/ });
+  await shoal('volume rm --outdated --node h2 data');
+  t.deepEqual(removed, ['/nodes/n-h2/volumes/data']);
+});
+
 test('volume use warns that the source of a move lacks later changes', async (t) => {
   const { shoal } = await daemon(t, {
     '/nodes': [NODE],
