@@ -11,9 +11,9 @@ import { previewRemoval } from '../manager/api/control/cluster/maintenance-previ
 import { hasDataOnNode } from '../manager/model/volumes/task-data.ts';
 import { localSources } from '../manager/operations/releases/sources.ts';
 import { dataIncomplete } from '../manager/problems/incomplete-data.ts';
+import { replicaRefusal } from '../manager/safety/database-servers.ts';
 import { nodeInventory, taskInventory } from '../manager/safety/inventory.ts';
 import { outsideStorageOf } from '../manager/safety/outside-storage.ts';
-import { replicaOverlaps } from '../manager/safety/replica-writers.ts';
 import { writesOf } from '../manager/safety/written-data.ts';
 import { immovableReason } from '../manager/scheduling/rebalancer/decide.ts';
 import type { ServiceSpecJson } from '../shared/docker/api/service-spec.ts';
@@ -162,14 +162,12 @@ for (const [repository, isDatabase, target] of IMAGES)
     );
     const planOf = (before: ServiceSpecJson[], after: ServiceSpecJson) =>
       planChanges({ before: before.map((one) => viewOfJson(one)), after: [viewOfJson(after)] });
-    const scaled = { before: undefined, after: withReplicas(spec, 2), cause: 'request' } as const;
+    const scaled = { name: spec.name, before: undefined, after: withReplicas(spec, 2) };
     const bare = readStack({ services: { db: { image } } }, 'app').services[0] as ServiceSpecJson;
     const facts = { nowMs: 0, adjust: (atMs: number) => atMs };
     const verdicts = {
       'the OOM score': priorityOf(task, 0).oomScoreAdj === 0,
-      'a second replica': replicaOverlaps(store, scaled).some(
-        ({ permission }) => permission?.warns,
-      ),
+      'a second replica': replicaRefusal(store, scaled) !== undefined,
       'a major version': planOf([json], withImage(json, `${repository}:16`)).some(
         (one) => one.code === 'image-with-data' && one.isDatabaseUpgrade,
       ),

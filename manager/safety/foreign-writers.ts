@@ -39,7 +39,7 @@ type StackChange = Readonly<{
 /** Returns one entry for each mount of a changed service whose data a service outside of the stack also writes. */
 export function foreignWrites(view: ReadView, change: StackChange): ForeignWrite[] {
   if (change.after.every((spec) => writesOf(spec).length === 0)) return [];
-  const outside = specsOutside(view, change.stack);
+  const outside = activeSpecs(view).filter(({ labels }) => labels[STACK_LABEL] !== change.stack);
   return [...sameVolumes(change, outside), ...sameStorage(view, change, outside)];
 }
 
@@ -119,7 +119,10 @@ function storageWritesOf(spec: ServiceSpec): StorageWrite[] {
 }
 
 /** Reports whether the constraints of two services allow a common node. A service that no node suits yet can get any. */
-function canShareNode(view: ReadView, ...specs: readonly [ServiceSpec, ServiceSpec]): boolean {
+export function canShareNode(
+  view: ReadView,
+  ...specs: readonly [ServiceSpec, ServiceSpec]
+): boolean {
   const nodes = [...view.all('node')];
   const [first = [], second = []] = specs.map(({ task }) =>
     nodes.filter((node) => meets(task?.placement?.constraints ?? [], node)),
@@ -139,8 +142,11 @@ function isDeclaredAsOwn({ mount: { volume } }: Write): boolean {
   return volume?.labels[STACK_LABEL] !== undefined || volume?.driver === REPLICATED_DRIVER;
 }
 
-/** A release in progress counts with the specs that it has yet to apply, and an update with the spec whose tasks still run. */
-function specsOutside(view: ReadView, stack: string): ServiceSpec[] {
+/**
+ * Returns the specs of all services. A release in progress counts with the specs that it has yet to apply, and an update
+ * with the spec whose tasks still run.
+ */
+export function activeSpecs(view: ReadView): ServiceSpec[] {
   const pending = runningReleases(view)
     .flatMap(({ services }) => services)
     .map(({ specId }) => view.get('releaseSpec', specId)?.service);
@@ -152,7 +158,5 @@ function specsOutside(view: ReadView, stack: string): ServiceSpec[] {
       [...view.tasksOfService(id)].some(isEarlier);
     return isUpdating ? [spec, previousSpec] : [spec];
   });
-  return [...present, ...pending]
-    .filter((spec) => spec !== undefined)
-    .filter(({ labels }) => labels[STACK_LABEL] !== stack);
+  return [...present, ...pending].filter((spec) => spec !== undefined);
 }

@@ -11,6 +11,7 @@ import { volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
 import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
 import { sharingOf } from '../model/volumes/claims.ts';
 import type { ReadView } from '../store/types.ts';
+import { databaseFilesOf } from './database-files.ts';
 import { type Permission, permissionFor } from './write-gate.ts';
 import { intersects, type Write, type Writer, writesOfTask } from './written-data.ts';
 
@@ -51,10 +52,15 @@ export function startFirstOverlaps(view: View, spec: ServiceSpec, before = spec)
 
 function overlapsOf(view: View, order: UpdateOrder, next: Writer, old: Writer): Overlap[] {
   const written = writesOfTask(old);
-  return (written.length === 0 ? [] : writesOfTask(next)).flatMap((write) =>
+  const writes = written.length === 0 ? [] : writesOfTask(next);
+  const files = databaseFilesOf(next.spec?.container, writes).map(({ write }) => write);
+  const isOtherRun = next.jobIteration !== old.jobIteration;
+  return writes.flatMap((write) =>
     written
       .filter(({ data }) => intersects(data, write.data))
-      .map((other) => overlapOf(view, order, write, other, next.jobIteration !== old.jobIteration)),
+      .map((other) =>
+        overlapOf(view, order, write, other, { isOtherRun, isDatabase: files.includes(write) }),
+      ),
   );
 }
 
@@ -63,7 +69,7 @@ function overlapOf(
   order: UpdateOrder,
   write: Write,
   other: Write,
-  isOtherRun: boolean,
+  { isOtherRun, isDatabase }: Readonly<{ isOtherRun: boolean; isDatabase: boolean }>,
 ): Overlap {
   const { labels } = write;
   const { isMarkedShared, isSingleWriterVolume } = sharingOfWrite(view, write);
@@ -73,6 +79,7 @@ function overlapOf(
     order,
     allowsTwoWriters,
     isMarkedShared,
+    isDatabase,
     hasRoute: routesOf(labels).length > 0,
     isOfDockerClient: !isDeployedByShoal(labels) && !isDeployedByShoal(other.labels),
     isOverlappingRun: isOtherRun && labels[CRON_CONCURRENCY_LABEL]?.trim() === 'allow',

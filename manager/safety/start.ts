@@ -15,7 +15,7 @@ import { isDown } from '../model/nodes/node-state.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { approveStart } from '../store/start-gate.ts';
 import type { ReadView } from '../store/types.ts';
-import { replicaOverlaps, type SpecChange } from './replica-writers.ts';
+import { replicaRefusal, rivalRefusals } from './database-servers.ts';
 import { refusedWrite } from './slot-writers.ts';
 import { secondServerOf } from './step-writers.ts';
 
@@ -35,19 +35,31 @@ export function requestStart(facts: StartFacts, task: Task): StartPermit {
   return refusal === undefined ? { approval: approveStart } : { refusal };
 }
 
+export type SpecChange = Readonly<{
+  before: ServiceSpec | undefined;
+  after: ServiceSpec;
+  /**
+   * - `request`: a client creates, updates or rolls back a single service.
+   * - `release`: one change of a release, which compares its services with each other before it applies any.
+   * - `automatic`: a loop returns to a spec that was permitted before. A loop cannot handle a refusal.
+   */
+  cause: 'request' | 'release' | 'automatic';
+}>;
+
 /**
- * Returns the new spec of a service, approved for the store. Throws ShoalError `failed-precondition` if the gate for
- * writing does not let its replicas share their data. The gate permits every rollback and every deployment.
+ * Returns the new spec of a service, approved for the store. Throws ShoalError `failed-precondition` if the spec adds a
+ * server on the files of a database.
  */
-export function permittedSpec(view: ReadView, change: SpecChange): ServiceSpec {
-  const refused = replicaOverlaps(view, change).find(({ permission }) => permission === undefined);
-  if (refused === undefined) return approveStart(change.after);
-  const { data, mount } = refused.write;
-  const service = change.after.name;
-  throw new ShoalError(
-    'failed-precondition',
-    reasonText({ code: 'autoscaled-database', service, data, target: mount.target }),
-  );
+export function permittedSpec(view: ReadView, { before, after, cause }: SpecChange): ServiceSpec {
+  // A release can create a service again that it has removed for a handover.
+  if (cause === 'automatic' || (cause === 'release' && before === undefined))
+    return approveStart(after);
+  const transition = { name: after.name, before, after };
+  const refusal =
+    replicaRefusal(view, transition) ??
+    (cause === 'request' ? rivalRefusals(view, [transition]).get(after.name) : undefined);
+  if (refusal !== undefined) throw new ShoalError('failed-precondition', reasonText(refusal));
+  return approveStart(after);
 }
 
 function slotRefusal({ view, service, slotTasks }: StartFacts, task: Task): Reason | undefined {

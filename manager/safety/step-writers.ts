@@ -11,10 +11,9 @@ import type { Reason } from '../../shared/reasons/codes.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { isActive } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
-import { commonWrites } from './replica-writers.ts';
 import { sharingOfWrite } from './slot-writers.ts';
 import { permissionFor } from './write-gate.ts';
-import { intersects, type Write, writesOfTask } from './written-data.ts';
+import { commonWrites, intersects, type Write, writesOfTask } from './written-data.ts';
 
 /**
  * Returns why a step or a one-off task must not start. `isReplicaCommand` is set if the client has found the task's

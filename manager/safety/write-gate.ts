@@ -10,26 +10,19 @@ type Situations = Readonly<{
     /** False for the volume of an image, and for a cluster volume whose access mode allows only one writer. */
     allowsTwoWriters: boolean;
     isMarkedShared: boolean;
+    /** Whether the data has the files of a well-known database. */
+    isDatabase: boolean;
     hasRoute: boolean;
     /** Whether neither task comes from a deployment of Shoal. */
     isOfDockerClient: boolean;
     /** Whether the tasks belong to two runs of a scheduled job whose runs are allowed to overlap. */
     isOverlappingRun: boolean;
   }>;
-  /** A spec lets several replicas of a service write the data. */
-  replicas: Readonly<{
+  /** Two replicas or two services can run a server on the files of a well-known database. Other data can have several writers. */
+  database: Readonly<{
     isMarkedShared: boolean;
-    /** Whether each replica has its own node and copy, or the volume's access mode admits only one writer. */
-    isKeptApart: boolean;
-    /** Whether the service has asked for one copy, or for one on each node. Either choice expects several writers. */
-    hasChosenCopies: boolean;
+    /** Whether the present specs already let as many servers open the files. */
     isAlreadyShared: boolean;
-    isDeployment: boolean;
-    /** Whether the service has not written the data before. */
-    isNewData: boolean;
-    isDatabase: boolean;
-    /** Whether a request has changed the setting `Autoscale`, which Docker's clients do not have. */
-    startsAutoscaling: boolean;
   }>;
   /** A `pre_start` step or a one-off task mounts data that a server writes. */
   step: Readonly<{
@@ -99,26 +92,23 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
       // As in Swarm, such a task also starts if the old one does not exit in time.
       name: 'docker-client',
       warns: true,
-      applies: (it) => it.allowsTwoWriters && it.isOfDockerClient,
+      applies: (it) => it.allowsTwoWriters && it.isOfDockerClient && !it.isDatabase,
     },
     {
       // A web application usually keeps uploads in its volume, and would lose requests if it stopped first.
       name: 'route',
       warns: true,
-      applies: (it) => it.allowsTwoWriters && it.order === 'start-first' && it.hasRoute,
+      applies: (it) =>
+        it.allowsTwoWriters && !it.isDatabase && it.order === 'start-first' && it.hasRoute,
     },
-    { name: 'overlapping-runs', applies: (it) => it.isOverlappingRun },
+    {
+      name: 'overlapping-runs',
+      applies: (it) => it.isOverlappingRun && (it.isMarkedShared || !it.isDatabase),
+    },
   ],
-  replicas: [
+  database: [
     { name: 'marked-shared', applies: (it) => it.isMarkedShared },
-    { name: 'kept-apart', applies: (it) => it.isKeptApart },
-    { name: 'copies-chosen', applies: (it) => it.hasChosenCopies && !it.isDatabase },
     { name: 'already-shared', applies: (it) => it.isAlreadyShared },
-    // The plan of a deployment shows the second writer before anything changes.
-    { name: 'deployed', applies: (it) => it.isDeployment },
-    { name: 'shared-from-the-start', applies: (it) => it.isNewData && !it.isDatabase },
-    // As in Swarm, an operator can choose any count. The autoscaler would add the writer later, without a user to see the warning.
-    { name: 'requested', warns: true, applies: (it) => !(it.isDatabase && it.startsAutoscaling) },
   ],
   step: [
     { name: 'marked-shared', applies: (it) => it.isMarkedShared },

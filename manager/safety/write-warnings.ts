@@ -1,12 +1,10 @@
 // Explains the decisions of the gate for writing to the user who submits a spec.
 import type { ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { sameValue } from '../../shared/model/equal.ts';
 import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import type { ReadView } from '../store/types.ts';
 import { foreignWrites } from './foreign-writers.ts';
-import { replicaOverlaps, type SpecChange } from './replica-writers.ts';
 import { startFirstOverlaps } from './slot-writers.ts';
 
 /** Returns a warning if a spec asks for start-first, and its tasks then stop first or write the same data at once. */
@@ -19,7 +17,8 @@ export function orderWarnings(view: ReadView, spec: ServiceSpec, before?: Servic
   const refused = overlaps.find(({ permission }) => permission === undefined);
   if (refused !== undefined) {
     const { write, allowsTwoWriters: canBeShared } = refused;
-    return [{ code: 'stops-first', operations, data: write.data, canBeShared }];
+    const label = !isDeployedByShoal(spec.labels) && { target: write.mount.target };
+    return [{ code: 'stops-first', operations, data: write.data, canBeShared, ...label }];
   }
   const risky = overlaps.find(({ permission }) => permission?.warns);
   if (risky === undefined) return [];
@@ -29,25 +28,13 @@ export function orderWarnings(view: ReadView, spec: ServiceSpec, before?: Servic
 }
 
 /** Returns the warnings about a service that was created or updated outside of a release, as Docker's clients do. */
-export function serviceWarnings(
-  view: ReadView,
-  spec: ServiceSpec,
-  before?: ServiceSpec,
-  cause: SpecChange['cause'] = 'request',
-): Reason[] {
+export function serviceWarnings(view: ReadView, spec: ServiceSpec, before?: ServiceSpec): Reason[] {
   const stack = spec.labels[STACK_LABEL];
   const change = { before: before ? [before] : [], after: [spec], isAllowed: false };
   const foreign =
     stack === undefined ? [] : foreignWrites(view, { ...change, stack, isOfDockerClient: true });
-  // A request that changes nothing can repeat one whose response, with its warning, was lost.
-  const unwarned = sameValue(before, spec) ? undefined : before;
   return [
     ...orderWarnings(view, spec, before),
-    ...replicaOverlaps(view, { before: unwarned, after: spec, cause })
-      .filter(({ permission }) => permission?.warns)
-      .map(
-        ({ write }): Reason => ({ code: 'several-writers', service: spec.name, data: write.data }),
-      ),
     ...foreign.filter(({ permission }) => permission?.warns).map(({ warning }) => warning),
   ];
 }

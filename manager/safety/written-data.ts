@@ -1,5 +1,6 @@
 // The volumes and host directories that a spec or a task writes to.
 import { type Mount, Service, ServiceSpec, type Task } from '../../shared/gen/shoal/v1/objects.ts';
+import { runsSeveralTasks } from '../../shared/model/service/several-tasks.ts';
 import { isWithin } from '../../shared/model/volume/bind-paths.ts';
 import { isDataPath } from '../../shared/model/volume/classify.ts';
 import { expandedName } from '../../shared/model/volume/expanded-name.ts';
@@ -31,6 +32,13 @@ export function writesOf(spec: ServiceSpec | undefined): readonly Write[] {
   const writes = mounts.flatMap((mount) => writesOfMount(spec, mount));
   writtenBySpec.set(spec, writes);
   return writes;
+}
+
+/** Returns the writes that all slots of a spec have in common, if it runs several at once. */
+export function commonWrites(spec: ServiceSpec | undefined): Write[] {
+  if (spec === undefined || !runsSeveralTasks(spec)) return [];
+  const first = writesOf({ ...spec, mode: undefined });
+  return first.filter(({ mount }) => sourcesOf(spec, mount, [1, 2]).length === 1);
 }
 
 export function dataOf(spec: ServiceSpec | undefined): readonly Data[] {

@@ -186,10 +186,20 @@ export const FIELDS = {
   'replacement-delayed': { task: 'string', error: 'string' },
 
   // The refusals and warnings of the gate for writing. `operations` names updates, rollbacks or both.
-  'stops-first': { operations: 'string', data: 'string', canBeShared: 'boolean' },
+  'stops-first': {
+    operations: 'string',
+    data: 'string',
+    canBeShared: 'boolean',
+    target: 'string?',
+  },
   'two-writers': { operations: 'string', data: 'string', canBeShared: 'boolean' },
-  'several-writers': { service: 'string', data: 'string' },
-  'autoscaled-database': { service: 'string', data: 'string', target: 'string' },
+  /** `other` is the service that runs the first server. It is absent if that is another replica. */
+  'second-database-server': {
+    service: 'string',
+    data: 'string',
+    target: 'string',
+    other: 'string?',
+  },
   'second-server': { service: 'string', data: 'string', isOneOff: 'boolean' },
   'held-for-writer': { task: 'string', data: 'string' },
   'held-for-one-off': { task: 'string', data: 'string' },

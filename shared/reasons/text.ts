@@ -202,14 +202,12 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'replacement-delayed': ({ task, error }) =>
     `task ${task} keeps running until its replacement can start: ${error}`,
 
-  'stops-first': ({ operations, data, canBeShared }) =>
-    `${operations} use stop-first instead of start-first, because two tasks would write to ${data} at once${canBeShared ? '. If that is safe, mark it with "x-shared: true". If the service only reads it, mount it read-only' : ''}`,
+  'stops-first': ({ operations, data, canBeShared, target }) =>
+    `${operations} use stop-first instead of start-first, because two tasks would write to ${data} at once${canBeShared ? `. If that is safe, mark it with ${target === undefined ? '"x-shared: true"' : `the service label ${SHARED_MOUNTS_LABEL}=${target}`}. If the service only reads it, mount it read-only` : ''}`,
   'two-writers': ({ operations, data, canBeShared }) =>
     `${operations} start first, so two tasks write to ${data} at once, which corrupts a database: use the order stop-first${canBeShared ? ', or mark it with "x-shared: true" if that is safe' : ''}`,
-  'several-writers': ({ service, data }) =>
-    `several tasks of ${service} can now write to ${data} at once, which corrupts a database: return to one replica, or mark it with "x-shared: true" if that is safe`,
-  'autoscaled-database': ({ service, data, target }) =>
-    `cannot autoscale ${service}: a second database server would write to ${data} and corrupt it. Raise the service's resources instead. If several writers are safe, mark the mount with "x-shared: true", or with the service label ${SHARED_MOUNTS_LABEL}=${target}`,
+  'second-database-server': ({ service, data, target, other }) =>
+    `${other === undefined ? `a second replica of ${service} would start another database server on ${data}` : `${service} and ${other} would both run a database server on ${data}`}, which corrupts it. ${other === undefined ? 'Run one replica and raise its resources, or give each replica its own volume, with {{.Task.Slot}} in the name' : 'Give each server its own volume'}. If several servers are safe, mark the volume with "x-shared: true", or for Docker's client set the service label ${SHARED_MOUNTS_LABEL}=${target}`,
   'second-server': ({ service, data, isOneOff }) =>
     `the command would start a second server on ${data}, which ${service} writes to, and that can corrupt the data: ${isOneOff ? `run another command, such as "shoal exec ${service} sh", or scale ${service} to 0 first. If a second writer is safe, pass --allow-shared-volumes` : 'give the step another command, or mark the mount with "x-shared: true" if a second writer is safe'}`,
   'held-for-writer': ({ task, data }) =>

@@ -316,7 +316,7 @@ export class Control {
           rollback || needsExclusiveLock(kind.value.spec)
             ? await this.#lock.exclusive(update, signal)
             : await this.#lock.shared(update, signal);
-        return withWarnings(this.#deps.store, this.#response('service', updated), before, rollback);
+        return withWarnings(this.#deps.store, this.#response('service', updated), before);
       }
       case 'node': {
         const spec = required(kind.value.spec, 'node');

@@ -77,7 +77,7 @@ class CanaryLoop implements LoopBody {
       const next = applyVerdict(service, verdict, clock.now());
       const spec =
         next.spec &&
-        permittedSpec(store, { before: service.spec, after: next.spec, cause: 'rollback' });
+        permittedSpec(store, { before: service.spec, after: next.spec, cause: 'automatic' });
       return [[updateAction('service', { ...next, spec })]];
     });
     return { units, wakeInMs: this.#analyses.size > 0 ? EVALUATION_INTERVAL_MS : undefined };

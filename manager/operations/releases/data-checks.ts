@@ -9,6 +9,7 @@ import { isSharedMount } from '../../../shared/model/volume/shared-mounts.ts';
 import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { PREVIOUS_RELEASE } from '../../../shared/version.ts';
+import { replicaRefusal, rivalRefusals } from '../../safety/database-servers.ts';
 import { foreignWrites } from '../../safety/foreign-writers.ts';
 import { unrestoredMount } from '../../safety/unrestored.ts';
 import { orderWarnings } from '../../safety/write-warnings.ts';
@@ -39,6 +40,23 @@ export function writerRefusals(
       ? `it would write to ${sharing.data} at the same time as ${sharing.from}, which is not in the Compose files: deploy with --prune to replace ${sharing.from}, or deploy both services together to share the data`
       : taker && unreachableWriter(view, taker, transitions);
     return reason === undefined ? [] : [refusalOf(entry, reason)];
+  });
+}
+
+/** Refuses the changes that add a server on the files of a database. `refused` are the refusals with a more specific remedy. */
+export function secondServerRefusals(
+  view: ReadView,
+  entries: readonly Entry[],
+  refused: readonly Refusal[],
+): Refusal[] {
+  const transitions = transitionsOf(entries);
+  const ofRivals = rivalRefusals(view, transitions);
+  return entries.flatMap((entry, index) => {
+    const transition = transitions[index];
+    if (entry.action === 'keep' || !transition || refused.some((one) => one.entry === entry))
+      return [];
+    const reason = replicaRefusal(view, transition) ?? ofRivals.get(entry.name);
+    return reason === undefined ? [] : [refusalOf(entry, reasonText(reason))];
   });
 }
 

@@ -14,6 +14,7 @@ import {
   oldClientRefusals,
   previewRefusals,
   recoveryRefusals,
+  secondServerRefusals,
   secondStackRefusals,
   startFirstWarnings,
   writerRefusals,
@@ -82,13 +83,14 @@ export function dataRefusals(
   { stack, isTemporary, protectsGroups }: StackFacts,
 ): Refusal[] {
   const ofPreview = isTemporary ? previewRefusals(view, stack, entries) : [];
-  return [
+  const refusals = [
     ...writerRefusals(view, entries, deployment.watched),
     ...oldClientRefusals(entries),
     ...recoveryRefusals(view, entries),
     ...(ofPreview.length > 0 ? ofPreview : secondStackRefusals(view, stack, entries, deployment)),
     ...(protectsGroups ? groupRenameRefusals(entries) : []),
   ];
+  return [...refusals, ...secondServerRefusals(view, entries, refusals)];
 }
 
 /** Returns the entries of a deployment, with the specs as the client has sent them. */

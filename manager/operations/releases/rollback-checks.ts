@@ -13,6 +13,7 @@ import { slotCount, slotVolumes } from '../../model/volumes/locations/slot-volum
 import { unrestoredMount } from '../../safety/unrestored.ts';
 import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/writers.ts';
 import type { ReadView } from '../../store/types.ts';
+import { secondServerRefusals } from './data-checks.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
 import { type FoundSources, regainedSources } from './sources.ts';
 
@@ -42,7 +43,7 @@ export function returnRefusals(
     (name) => ranOnce.get(name) ?? rules.earlierOf(name),
   );
   const takers = new Set(handoversOf(transitions).map(({ to }) => to));
-  return entries.flatMap((entry, index) => {
+  const refusals = entries.flatMap((entry, index) => {
     const { name, action, live, spec } = entry;
     const taker = transitions[index];
     if (action === 'keep' || spec === undefined || slotCount(spec) === 0 || !taker) return [];
@@ -66,6 +67,7 @@ export function returnRefusals(
     const reason = reasons.find((one) => one !== undefined);
     return reason === undefined ? [] : [refusalOf(entry, reason)];
   });
+  return [...refusals, ...secondServerRefusals(view, entries, refusals)];
 }
 
 /** Returns the nodes that meet the constraints and accept tasks. */

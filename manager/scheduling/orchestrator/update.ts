@@ -427,7 +427,7 @@ function fail(
       spec: permittedSpec(cluster.view, {
         before: service.spec,
         after: service.previousSpec,
-        cause: 'rollback',
+        cause: 'automatic',
       }),
       previousSpec: undefined,
       // Give the rollback a new spec version. Tasks that still have the old spec are recognized by comparing specs.

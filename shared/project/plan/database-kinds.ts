@@ -9,18 +9,22 @@ import {
   POSTGRES_HOME,
 } from '../../model/service/databases.ts';
 import { absolutePath } from '../compose/paths.ts';
-import { type ServiceView, variablesOf } from './service-view.ts';
+import { type MountView, type ServiceView, variablesOf } from './service-view.ts';
 
 /** A database whose image locates and initializes its data as the official image does. */
 export type DatabaseKind = Database & Readonly<{ layout: DataLayout }>;
 
-export function databaseOfView({ image, args, mounts }: ServiceView): Database | undefined {
+/** The fields of a service that locate its data. */
+type Container = Pick<ServiceView, 'image' | 'args' | 'env'> &
+  Readonly<{ mounts: readonly Pick<MountView, 'target' | 'isReadOnly'>[] }>;
+
+export function databaseOfView({ image, args, mounts }: Container): Database | undefined {
   const targets = mounts.map(({ target, isReadOnly }) => ({ target, readOnly: isReadOnly }));
   return databaseOf({ image, args, mounts: targets });
 }
 
 /** Returns the database of a service if the layout of its data is known. Bitnami's images have other paths and variables. */
-export function databaseKindOf(service: ServiceView): DatabaseKind | undefined {
+export function databaseKindOf(service: Container): DatabaseKind | undefined {
   const database = databaseOfView(service);
   const paths = [service.image, ...service.mounts.map(({ target }) => target)];
   return hasLayout(database) && !paths.some((one) => one.includes('bitnami'))
@@ -38,7 +42,7 @@ export function versionOf(image: string): number[] {
 }
 
 /** Returns the value of a variable, or of an option of the command if `name` starts with a dash. */
-export function settingOf(service: ServiceView, name: string): string | undefined {
+export function settingOf(service: Container, name: string): string | undefined {
   if (!name.startsWith('-')) return variablesOf(service).get(name) || undefined;
   // A shell's script has the options inside one argument.
   const words = service.args.flatMap((word) => word.trim().split(/\s+/));
@@ -51,7 +55,7 @@ export function settingOf(service: ServiceView, name: string): string | undefine
 /** `setting` is absent for the default. `path` is absent if only the running task can resolve the setting. */
 export type DataDirectory = Readonly<{ setting?: string; path: string | undefined }>;
 
-export function dataDirectoryOf(service: ServiceView, kind: DatabaseKind): DataDirectory {
+export function dataDirectoryOf(service: Container, kind: DatabaseKind): DataDirectory {
   for (const setting of kind.layout.locators) {
     const value = settingOf(service, setting);
     if (value === undefined) continue;
@@ -65,7 +69,7 @@ export function dataDirectoryOf(service: ServiceView, kind: DatabaseKind): DataD
 }
 
 /** The tags of other images start with their own version, such as that of an extension. */
-export function postgresMajorOf({ image }: ServiceView): number | undefined {
+export function postgresMajorOf({ image }: Container): number | undefined {
   if (/\/(postgres|postgis)$/.test(repositoryOf(image))) return versionOf(image)[0];
   const [, major] = /^[^@]*:(?:[^/@]*-)?pg(\d\d)\b/.exec(image) ?? [];
   return major === undefined ? undefined : Number(major);

@@ -92,7 +92,7 @@ export const hasSeveralTasks = ({ replicas = 2, isAutoscaled }: ServiceView): bo
   replicas > 1 || isAutoscaled;
 
 /** Returns the values of a service's variables by name. */
-export function variablesOf({ env }: ServiceView): Map<string, string> {
+export function variablesOf({ env }: Pick<ServiceView, 'env'>): Map<string, string> {
   return new Map(
     env.map((entry) => {
       const [name = '', value = ''] = entry.split(/=(.*)/s);

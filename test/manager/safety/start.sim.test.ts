@@ -133,28 +133,37 @@ test('a step that would start a second server fails its update, unless the mount
   t.deepEqual(the.started, ['web:3 serve']);
 });
 
-test('a database is not autoscaled on one volume, unless a file or a mark asks for that', async (t) => {
-  const { the, request } = await start(t, { image: 'postgres:17' });
-  const refusal = { code: 'failed-precondition', message: /cannot autoscale web.*volume data/ };
-  await t.throwsAsync(request(autoscaled()), refusal);
+const SECOND_REPLICA = {
+  code: 'failed-precondition',
+  message: /second replica of web.*volume data/,
+};
+
+test('a database is not autoscaled on one volume, unless the mount is shared', async (t) => {
+  const { the, request } = await start(t, { image: 'redis:7' });
+  await t.throwsAsync(request(autoscaled()), SECOND_REPLICA);
+  await t.throwsAsync(request(autoscaled(), { isDeployment: true }), SECOND_REPLICA);
   const schedules = [{ cron: '0 9 * * *', forNs: 3600e9, min: 2, max: 2 }];
-  await t.throwsAsync(request(autoscaled({ max: 1, schedules })), refusal);
+  await t.throwsAsync(request(autoscaled({ max: 1, schedules })), SECOND_REPLICA);
   t.is(the.service.spec?.autoscale, undefined);
   t.deepEqual(await request(autoscaled({ max: 3, mode: 'recommend' })), []);
-  await t.notThrowsAsync(request(autoscaled(), { isDeployment: true }));
   for (const way of [{ labels: SHARED }, { source: 'data-{{.Task.Slot}}' }])
-    t.deepEqual(await (await start(t, { image: 'postgres:17', ...way })).request(autoscaled()), []);
+    t.deepEqual(await (await start(t, { image: 'redis:7', ...way })).request(autoscaled()), []);
 });
 
-test('scaling, a rollback and the autoscaling of other services warn about the second writer', async (t) => {
-  const { the, request } = await start(t, { image: 'postgres:17' });
-  t.deepEqual(await request(scaled(2)), ['several-writers']);
-  t.is(the.replicas.length, 2);
-  t.deepEqual(await request(scaled(2)), ['several-writers'], 'the first response may be lost');
-  t.deepEqual(await request(scaled(3)), []);
-  t.deepEqual(await request(scaled(1)), []);
-  t.deepEqual(await request(scaled(1), { rollback: true }), ['several-writers']);
-  t.deepEqual(await (await start(t)).request(autoscaled()), ['several-writers']);
+test('neither scaling nor a rollback adds a database server', async (t) => {
+  const { the, request } = await start(t, { image: 'redis:7', replicas: 3, labels: SHARED });
+  await request((spec) => ({ ...spec, labels: { 'shoal.lifecycle': 'compose' } }));
+  await request(scaled(2));
+  await t.throwsAsync(request(scaled(3)), SECOND_REPLICA);
+  await request(scaled(1));
+  await t.throwsAsync(request(scaled(1), { rollback: true }), SECOND_REPLICA);
+  t.is(the.replicas.length, 1);
+});
+
+test('the replicas of other programs share a volume without a warning', async (t) => {
+  const { request } = await start(t);
+  t.deepEqual(await request(scaled(2)), []);
+  t.deepEqual(await request(autoscaled()), []);
 });
 
 test('an automatic rollback returns to several writers', async (t) => {

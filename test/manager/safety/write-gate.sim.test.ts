@@ -82,6 +82,35 @@ for (const [title, labels, mount, isExpected, warning] of UPDATES) {
   });
 }
 
+for (const [title, labels, remedy] of [
+  ["Docker's client", {}, /stack.shared-mounts=\/data/],
+  ['a route', ROUTED, /x-shared/],
+] as const) {
+  test(`start-first with ${title} stops a database first`, async (t) => {
+    const { world, overlaps } = await start();
+    await world.deploy([spec('db', 'redis:7', mounting(volume(), { labels }))]);
+    const update = await world.deploy([spec('db', 'redis:8', mounting(volume(), { labels }))]);
+    t.deepEqual([update.state, overlaps()], ['deployed', false]);
+    t.regex(update.warnings.join(), STOPS_FIRST);
+    t.regex(update.warnings.join(), remedy);
+  });
+}
+
+test('neither a deployment nor a rollback adds a server on the files of a database', async (t) => {
+  const { world } = await start();
+  const redis = (name: string, more: SpecOptions = {}) =>
+    spec(name, 'redis:7', mounting(volume(), { labels: COMPOSE, ...more }));
+  const refusal = { message: /database server on volume data/ };
+  world.cluster.ledger.untracked.add('data');
+  await t.throwsAsync(world.submit([redis('db', { replicas: 2 })]), refusal);
+  await t.throwsAsync(world.submit([redis('db'), redis('copy')]), refusal);
+  await world.deploy([redis('db', { replicas: 2, labels: MARKED })]);
+  t.like(await world.deploy([redis('db', { replicas: 2 })]), { state: 'deployed' });
+  await world.deploy([redis('db')]);
+  await t.throwsAsync(world.submitRollback(), refusal);
+  await t.throwsAsync(world.client.create('service', { ...redis('db'), name: 'other' }), refusal);
+});
+
 test('a mark does not change the default order', async (t) => {
   const { world, overlaps } = await start();
   const options = mounting(volume(), { labels: { ...MARKED, ...ROUTED }, update: { order: '' } });

@@ -1,7 +1,6 @@
 /** Tests who may write the same data at once: the tasks of a slot, the services of a stack, and different stacks. */
 import test from 'ava';
 import { foreignWrites } from '../../../manager/safety/foreign-writers.ts';
-import { replicaOverlaps } from '../../../manager/safety/replica-writers.ts';
 import { requestStart } from '../../../manager/safety/start.ts';
 import { oneOffHoldOf, secondServerOf } from '../../../manager/safety/step-writers.ts';
 import {
@@ -106,30 +105,6 @@ test("Swarm's overlap applies only if Shoal has deployed neither task", (t) => {
   t.is(startRefusal(ofDocker), undefined);
   t.is(startRefusal(ofDocker, { serviceLabels: specOf(db).labels }), 'held-for-writer');
   t.is(startRefusal(db, { serviceLabels: {} }), 'held-for-writer');
-});
-
-// ---- The replicas of one service ----
-
-test('a request cannot let the autoscaler add a second server on the data of a database', (t) => {
-  const autoscale = { min: 1, max: 3, cpu: 0.7 };
-  const permissions = (mount: Mount, image: string, spec: Spec = {}, before: Spec = {}) =>
-    replicaOverlaps(storeOf({}), {
-      before: specWith('shop_db', [mount], before, image),
-      after: specWith('shop_db', [mount], { ...replicas(2), autoscale, ...spec }, image),
-      cause: 'request',
-    }).map(({ permission }) => permission?.name);
-  const data = volume('data');
-  t.deepEqual(permissions(data, 'postgres:17'), [undefined]);
-  t.deepEqual(permissions({ ...data, target: '/var/lib/mysql' }, 'app:1'), [undefined]);
-  t.deepEqual(permissions(data, 'app:1'), ['requested']);
-  t.deepEqual(permissions(data, 'postgres:17', { autoscale: undefined }), ['requested']);
-  t.deepEqual(permissions(data, 'postgres:17', { labels: SHARED }), ['marked-shared']);
-  const perNode = { labels: { 'shoal.place-copies': 'per-node' } };
-  t.deepEqual(permissions(data, 'nginx:1', perNode), ['copies-chosen']);
-  t.deepEqual(permissions(data, 'postgres:17', {}, replicas(2)), ['already-shared']);
-  const apart = { task: { placement: { maxReplicasPerNode: 1 } } };
-  t.deepEqual(permissions(data, 'postgres:17', apart), ['kept-apart']);
-  t.deepEqual(permissions(volume('data-{{.Task.Slot}}'), 'postgres:17'), []);
 });
 
 // ---- Steps and one-off tasks ----

@@ -38,8 +38,8 @@ import { progressAfter, progressAfterUpdate } from '../../../model/services/pre-
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { replacesTasks } from '../../../model/services/spec-change.ts';
 import { checkVersionGates } from '../../../model/version-gates.ts';
-import type { SpecChange } from '../../../safety/replica-writers.ts';
-import { permittedSpec } from '../../../safety/start.ts';
+import { hasDatabaseFiles } from '../../../safety/database-servers.ts';
+import { permittedSpec, type SpecChange } from '../../../safety/start.ts';
 import { unrestoredMount } from '../../../safety/unrestored.ts';
 import {
   isPausedByFailure,
@@ -88,14 +88,14 @@ export function claimsPorts(spec: ServiceSpec | undefined): boolean {
   return spec?.endpoint?.ports.some(({ publishedPort }) => publishedPort !== 0) ?? false;
 }
 
-/** Reports whether the spec has a fixed port or an HTTP route, which both need the exclusive lock. */
+/** Reports whether the spec has a fixed port, an HTTP route or the files of a database, which all need the exclusive lock. */
 export function needsExclusiveLock(spec: ServiceSpec | undefined): boolean {
-  return claimsPorts(spec) || routesOf(spec?.labels ?? {}).length > 0;
+  return claimsPorts(spec) || routesOf(spec?.labels ?? {}).length > 0 || hasDatabaseFiles(spec);
 }
 
 /** Creates a service. If a rollback brings back a removed service, its `pre_start` steps do not run. */
 export async function createService(
-  { store, writer, random, clock, roots }: ControlDeps,
+  { store, writer, random, clock, roots, isDeploymentCheck }: ControlDeps,
   given: ServiceSpec,
   signal?: AbortSignal,
   inScope?: InScope,
@@ -116,7 +116,11 @@ export async function createService(
   const service: Service = {
     id,
     meta: undefined,
-    spec: permittedSpec(store, { before: undefined, after: spec, cause: causeOf(options) }),
+    spec: permittedSpec(store, {
+      before: undefined,
+      after: spec,
+      cause: causeOf(options.isDeployment || isDeploymentCheck),
+    }),
     specVersion: 1,
     allocationError: '',
     rebalanced: [],
@@ -190,7 +194,7 @@ export async function updateService(
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
   const required = checkVersionGates(store, 'service', counted.spec, stored.spec);
-  const cause = causeOf(options);
+  const cause = causeOf(options.isDeployment || isDeploymentCheck);
   await writer.write([...required, ...withTrialTask(store, stored, updated, cause)], signal);
   return stored.id;
 }
@@ -214,11 +218,8 @@ function withoutRetriedRuns(
   return { cron: { ...cron, openRuns: cron.openRuns.filter((run) => !isRetried(runs.get(run))) } };
 }
 
-function causeOf({
-  rollback,
-  isDeployment,
-}: Pick<ServiceUpdateOptions, 'rollback' | 'isDeployment'>): SpecChange['cause'] {
-  return isDeployment ? 'deployment' : rollback ? 'rollback' : 'request';
+function causeOf(isOfRelease: boolean | undefined): SpecChange['cause'] {
+  return isOfRelease ? 'release' : 'request';
 }
 
 /** Removes the service object. The orchestrator then stops the tasks, because their service no longer exists. */

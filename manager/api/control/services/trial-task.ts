@@ -2,8 +2,7 @@ import type { Service, ServiceSpec } from '../../../../shared/gen/shoal/v1/objec
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { followsLoad } from '../../../../shared/model/autoscale/labels.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
-import type { SpecChange } from '../../../safety/replica-writers.ts';
-import { permittedSpec } from '../../../safety/start.ts';
+import { permittedSpec, type SpecChange } from '../../../safety/start.ts';
 import { isPausedByFailure } from '../../../safety/working-version.ts';
 import { scaleDecisionAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';

@@ -8,12 +8,10 @@ export function withWarnings(
   view: ReadView,
   response: StoreObject,
   before: ServiceSpec | undefined,
-  isRollback = false,
 ): StoreObject {
   const { kind } = response;
   if (kind?.$case !== 'service' || kind.value.spec === undefined) return response;
-  const cause = isRollback ? 'rollback' : 'request';
-  const texts = serviceWarnings(view, kind.value.spec, before, cause).map(reasonText);
+  const texts = serviceWarnings(view, kind.value.spec, before).map(reasonText);
   if (texts.length === 0) return response;
   return { ...response, kind: { ...kind, value: { ...kind.value, warnings: { texts } } } };
 }

@@ -51,7 +51,10 @@ export const FAULTS: readonly Fault[] = [
   },
   {
     name: 'an environment writes the host path of another',
-    edits: [edit('safety/foreign-writers.ts', ', ...sameStorage(view, change, outside)', '')],
+    edits: [
+      edit('safety/foreign-writers.ts', ', ...sameStorage(view, change, outside)', ''),
+      edit('safety/database-servers.ts', 'if (own.length === 0)', 'if (true)'),
+    ],
     violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
     seed: 12,
   },
