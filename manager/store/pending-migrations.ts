@@ -1,12 +1,18 @@
 import type { Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { convertObject, migrateObjects, revertObject } from '../../shared/migrations/objects.ts';
+import {
+  convertObject,
+  migrateObjects,
+  regroupingOf,
+  revertObject,
+} from '../../shared/migrations/objects.ts';
 import type { Migration, StoredObjects } from '../../shared/migrations/types.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { Dependents } from './dependents.ts';
+import { RegroupedTable } from './regrouped-table.ts';
 import { STEP_OBJECTS } from './snapshot.ts';
 import type { TableSet } from './table-set.ts';
-import { type AnyObject, TABLE_NAMES, toStoreObject } from './tables.ts';
+import { type AnyObject, expectAction, TABLE_NAMES, toStoreObject } from './tables.ts';
 import { shareContent, type TransactionBase } from './transaction.ts';
 import type { Change, TableName, Tables } from './types.ts';
 
@@ -25,12 +31,16 @@ export class PendingMigrations implements TransactionBase {
   };
   /** The other objects that each object's conversion has read. Objects are named `TABLE/ID`. */
   readonly #dependents = new Dependents();
+  /** Holds all stored objects of its table, which therefore has no originals. */
+  #regrouped: RegroupedTable | undefined;
 
   /** `tables` holds stored objects of `format`. Call `convertAll` before a reader sees them. */
   constructor(tables: TableSet, format: number, migrations: readonly Migration[]) {
     this.#tables = tables;
     this.#format = format;
     this.#migrations = migrations;
+    const regrouping = regroupingOf(migrations);
+    this.#regrouped = regrouping && new RegroupedTable(tables, regrouping);
   }
 
   get format(): number {
@@ -42,20 +52,20 @@ export class PendingMigrations implements TransactionBase {
   }
 
   get<K extends TableName>(table: K, id: string): Tables[K] | undefined {
-    return this.#originals[table].get(id) ?? this.#tables.get(table, id);
+    return this.#originals[table].get(id) ?? this.#holderOf(table).get(table, id);
   }
 
   count(table: TableName): number {
-    return this.#tables.count(table);
+    return this.#holderOf(table).count(table);
   }
 
   idOfName(table: TableName, name: string): string | undefined {
-    return this.#tables.idOfName(table, name);
+    return this.#holderOf(table).idOfName(table, name);
   }
 
   /** Returns the stored objects in id order. The iteration does not see later commits. */
   sorted<K extends TableName>(table: K): Iterable<Tables[K]> {
-    return withOriginals(this.#tables.sorted(table), new Map(this.#originals[table]));
+    return withOriginals(this.#holderOf(table).sorted(table), new Map(this.#originals[table]));
   }
 
   /** Converts every object, and yields between groups of them. Equal objects of `known` are reused. */
@@ -67,6 +77,8 @@ export class PendingMigrations implements TransactionBase {
         this.#convert(table, id, known.get(table, id));
       }
     }
+    for (const { id } of this.#tables.all('service')) this.#regrouped?.track(id);
+    this.#regrouped?.expand(known);
   }
 
   /** Writes changes of stored objects, and returns the changes that readers see. */
@@ -85,7 +97,9 @@ export class PendingMigrations implements TransactionBase {
       for (const key of this.#dependents.of(source))
         if (!affected.has(key)) affected.set(key, this.#tables.get(...parseKey(key)));
     }
-    return [...affected].flatMap(([key, previous]) => this.#changeOf(...parseKey(key), previous));
+    return this.#withRegrouped(
+      [...affected].flatMap(([key, previous]) => this.#changeOf(...parseKey(key), previous)),
+    );
   }
 
   /** Commits the migrations up to `format`, and returns the changes that readers see. No object's version changes. */
@@ -97,30 +111,66 @@ export class PendingMigrations implements TransactionBase {
     const migrated = migrateObjects(due, stored).flatMap(({ kind }) => kind ?? []);
     this.#format = format;
     this.#migrations = this.#migrations.slice(due.length);
+    const regrouping = regroupingOf(this.#migrations);
+    if (regrouping && this.#regrouped) this.#regrouped.regrouping = regrouping;
+    else this.#regrouped = undefined;
     const seen = migrated.map(({ $case: table, value }) => {
       const previous = this.#tables.get(table, value.id);
       this.#store(table, value.id, sameValue(previous, value) ? previous : value);
       return previous;
     });
-    return migrated.flatMap(({ $case, value }, at) => this.#changeOf($case, value.id, seen[at]));
+    return this.#withRegrouped(
+      migrated.flatMap(({ $case, value }, at) => this.#changeOf($case, value.id, seen[at])),
+    );
   }
 
-  /** Returns the actions with their objects in the committed format. */
+  /** Returns the actions with their objects in the committed format. Throws if those on a regrouped table conflict. */
   revert(actions: readonly StoreAction[]): StoreAction[] {
-    return actions.map(({ action }) =>
+    const regrouped = this.#regrouped;
+    const { own = [], other = [] } = Object.groupBy(actions, (one) =>
+      regrouped && tableOf(one) === regrouped.table ? 'own' : 'other',
+    );
+    const reverted = other.map(({ action }) =>
       action?.$case === 'create' || action?.$case === 'update'
         ? { action: { ...action, value: revertObject(this.#migrations, action.value) } }
         : { action },
     );
+    if (regrouped === undefined || own.length === 0) return reverted;
+    const { actions: folded, isLost } = regrouped.fold(own);
+    if (!isLost || !other.every((one) => this.#keepsContent(one))) return [...reverted, ...folded];
+    // New versions alone would wake the loop that has asked for the change, and it would repeat the write without end.
+    return [...reverted, ...folded].map(({ action }) =>
+      action?.$case === 'update' && action.value.kind
+        ? expectAction(action.value.kind.$case, action.value.kind.value)
+        : { action },
+    );
+  }
+
+  #keepsContent({ action }: StoreAction): boolean {
+    if (action?.$case !== 'update') return action?.$case === 'expect';
+    const { kind } = action.value;
+    return kind !== undefined && sameValue(kind.value, this.#tables.get(kind.$case, kind.value.id));
+  }
+
+  /** Returns the tables that hold a table's stored objects, except for the originals. */
+  #holderOf(table: TableName): TableSet {
+    return table === this.#regrouped?.table ? this.#regrouped.stored : this.#tables;
+  }
+
+  /** Adds the changes that follow in the regrouped table. */
+  #withRegrouped(changes: Change[]): Change[] {
+    return this.#regrouped ? [...changes, ...this.#regrouped.follow(changes)] : changes;
   }
 
   /** Writes a stored object. The tables hold it unconverted until `#convert` is called. */
   #store(table: TableName, id: string, object: AnyObject | undefined): void {
     this.#originals[table].delete(id);
-    this.#tables.set(table, id, object);
+    if (table === this.#regrouped?.table) this.#regrouped.store(id, object);
+    else this.#tables.set(table, id, object);
   }
 
   #changeOf(table: TableName, id: string, previous: AnyObject | undefined): Change[] {
+    if (table === this.#regrouped?.table) return [];
     const object = this.#convert(table, id, previous);
     if (object === previous) return [];
     const action = object === undefined ? 'remove' : previous === undefined ? 'create' : 'update';
@@ -169,6 +219,11 @@ function* withOriginals<T extends AnyObject>(
   originals: ReadonlyMap<string, T>,
 ): Generator<T> {
   for (const object of objects) yield originals.get(object.id) ?? object;
+}
+
+function tableOf({ action }: StoreAction): string | undefined {
+  if (action?.$case === 'create' || action?.$case === 'update') return action.value.kind?.$case;
+  return action?.$case === 'remove' || action?.$case === 'expect' ? action.value.kind : undefined;
 }
 
 function tasksKey(serviceId: string): string {

@@ -2,6 +2,7 @@ import type { Clock } from '../../shared/clock.ts';
 import { isShoalError, ShoalError } from '../../shared/errors.ts';
 import { type StoreAction, StoreTransaction } from '../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../shared/ids.ts';
+import { sameValue } from '../../shared/model/equal.ts';
 import type { Random } from '../../shared/random.ts';
 import type { Consensus } from '../raft/client/consensus.ts';
 import { migrationTransaction } from './migration.ts';
@@ -63,7 +64,12 @@ export class StoreWriter implements Writer {
       return await this.#propose({ actions: reverted, revertedTo: format }, signal);
     } catch (error) {
       // A migration that was committed in the meantime has rejected the reverted objects.
-      if (!isShoalError(error, 'out-of-sequence') || this.#store.format === format) throw error;
+      const isMigrated = isShoalError(error, 'out-of-sequence') && this.#store.format !== format;
+      // A concurrent write has stored an object that readers already saw. The caller expects another error, or none.
+      const isOvertaken =
+        isShoalError(error, 'already-exists') &&
+        !sameValue(reverted, this.#store.reverted(actions));
+      if (!isMigrated && !isOvertaken) throw error;
       return this.write(actions, signal);
     }
   }

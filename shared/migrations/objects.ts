@@ -1,7 +1,14 @@
 // Runs the store's part of the migrations. The store and the readers of cluster backups share this code.
 
-import type { StoreObject } from '../gen/shoal/v1/objects.ts';
-import type { Conversion, Migration, ObjectOf, StoredObjects, Table } from './types.ts';
+import type { StoreObject, Task } from '../gen/shoal/v1/objects.ts';
+import type {
+  AnyRegrouping,
+  Conversion,
+  Migration,
+  ObjectOf,
+  StoredObjects,
+  Table,
+} from './types.ts';
 
 /** Returns an object after the migrations, or the same reference if none changes it. `stored` has the format before them. */
 export function convertObject<K extends Table>(
@@ -38,8 +45,71 @@ export function migrateObjects(
       kind ? withValue(kind.$case, convertObject([migration], kind.$case, kind.value, stored)) : [],
     );
     const created = migration.store.create?.(stored) ?? [];
+    const { regrouping } = migration.store;
+    if (regrouping) return [...regrouped(regrouping, converted), ...created].sort(compareIds);
     return created.length === 0 ? converted : [...converted, ...created].sort(compareIds);
   }, objects);
+}
+
+/**
+ * Returns the regrouping of pending migrations, which includes their conversions of its table. Those conversions can read
+ * only single objects.
+ */
+export function regroupingOf(migrations: readonly Migration[]): AnyRegrouping | undefined {
+  const end = migrations.findIndex(({ store }) => store.regrouping) + 1;
+  const regrouping = migrations[end - 1]?.store.regrouping;
+  if (regrouping === undefined) return undefined;
+  const { table } = regrouping;
+  const [earlier, later] = [migrations.slice(0, end), migrations.slice(end)];
+  const reverted = (pending: readonly Migration[], objects: readonly ObjectOf<Table>[]) =>
+    objects.flatMap((one) => revertObject(pending, withValue(table, one)).kind?.value ?? []);
+  return {
+    ...regrouping,
+    expand(group, { get }) {
+      const stored = { get, all: () => [], tasksOfService: () => [] };
+      const converted = (pending: readonly Migration[], objects: readonly ObjectOf<Table>[]) =>
+        objects.map((one) => convertObject(pending, table, one, stored));
+      const objects = converted(earlier, group.objects);
+      return converted(later, regrouping.expand({ ...group, objects }, stored));
+    },
+    fold(group, stored) {
+      const objects = reverted(later, group.objects);
+      return reverted(earlier, regrouping.fold({ ...group, objects }, stored));
+    },
+  };
+}
+
+/** Returns the tasks of a service by slot, optionally only for some slots. The result always has slot 1. */
+export function slotsOf(tasks: Iterable<Task>, only?: ReadonlySet<number>): Map<number, Task[]> {
+  const slots = new Map<number, Task[]>([[1, []]]);
+  for (const task of tasks) {
+    if (only?.has(task.slot) === false) continue;
+    if (!slots.get(task.slot)?.push(task)) slots.set(task.slot, [task]);
+  }
+  return slots;
+}
+
+/** Returns the values of a map in the order of their keys. */
+export function sortedValues<T>(map: ReadonlyMap<string, T> | undefined): T[] {
+  return [...(map ?? [])].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value);
+}
+
+function regrouped(regrouping: AnyRegrouping, objects: readonly StoreObject[]): StoreObject[] {
+  const { table } = regrouping;
+  const stored = viewOf(objects);
+  const groups = Map.groupBy(stored.all(table), (object) => regrouping.groupOf(object));
+  const uses = new Map<string, Map<string, unknown>>();
+  for (const service of stored.all('service')) {
+    if (!regrouping.isUser(service)) continue;
+    for (const [slot, tasks] of slotsOf(stored.tasksOfService(service.id)))
+      for (const [name, use] of regrouping.usesOf(service, slot, tasks))
+        uses.set(name, (uses.get(name) ?? new Map()).set(`${service.id}/${slot}`, use));
+  }
+  const expanded = [...new Set([...groups.keys(), ...uses.keys()])].flatMap((name) => {
+    const group = { name, objects: groups.get(name) ?? [], uses: sortedValues(uses.get(name)) };
+    return regrouping.expand(group, stored).map((object) => withValue(table, object));
+  });
+  return [...objects.filter(({ kind }) => kind?.$case !== table), ...expanded];
 }
 
 function conversionsOf<K extends Table>({ store }: Migration, table: K): Conversion<K>[] {

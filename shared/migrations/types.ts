@@ -16,6 +16,8 @@ export type Migration = Readonly<{
 export type StoreMigration = Readonly<{
   /** The conversions of one table are applied in this order. */
   conversions: readonly AnyConversion[];
+  /** Runs after the conversions. While it is pending, no later migration can have a regrouping. */
+  regrouping?: AnyRegrouping;
   /** Returns the objects to add, such as those of a new table. They exist only once the migration is committed. */
   create?: (stored: StoredObjects) => StoreObject[];
 }>;
@@ -36,6 +38,41 @@ export type Conversion<K extends Table> = Readonly<{
 }>;
 
 export type AnyConversion = { [K in Table]: Conversion<K> }[Table];
+
+/**
+ * Converts a table in which one object does not become one object. The table is converted in independent groups. `Use` is
+ * what one slot of a service contributes to a group, which is expanded again whenever that value changes. No function
+ * may throw or modify its arguments.
+ */
+export type Regrouping<K extends Table, Use> = Readonly<{
+  table: K;
+  /** Returns the name of the group of an object in either shape. */
+  groupOf(object: ObjectOf<K>): string;
+  /** Reports whether the slots of a service can have uses. It avoids reading the tasks of the other services. */
+  isUser(service: ObjectOf<'service'>): boolean;
+  /** Returns the uses of a slot by the name of their group. Slot 1 always exists. The order of `tasks` differs between replicas. */
+  usesOf(
+    service: ObjectOf<'service'>,
+    slot: number,
+    tasks: readonly ObjectOf<'task'>[],
+  ): ReadonlyMap<string, Use>;
+  /** Returns the objects in the new shape. One that comes from a stored object has its `meta`, and any other has version 1. */
+  expand(group: Group<K, Use>, stored: Pick<StoredObjects, 'get'>): ObjectOf<K>[];
+  /**
+   * Returns the objects to store for a group in the new shape. The previous release must be able to work with them, and
+   * `expand` must restore as much as possible. A write is skipped if this result does not change.
+   */
+  fold(group: Group<K, Use>, stored: Pick<StoredObjects, 'get'>): ObjectOf<K>[];
+}>;
+
+export type AnyRegrouping = Regrouping<Table, unknown>;
+
+/** `objects` are in id order, and `uses` have the same order on every replica. */
+export type Group<K extends Table, Use> = Readonly<{
+  name: string;
+  objects: readonly ObjectOf<K>[];
+  uses: readonly Use[];
+}>;
 
 /** The store in the previous format. A conversion runs again whenever something that it has read here changes. */
 export interface StoredObjects {

@@ -1,11 +1,11 @@
-// A migration to format 2 that uses every part of the mechanism. Labels that start with `new.` stand for fields that
+// Migrations that use every part of the mechanism. Labels that start with `new.` stand for fields that
 // the previous release lacks.
 
-import { type Config, EventSink, type Secret } from '../../shared/gen/shoal/v1/objects.ts';
+import { type Config, EventSink, Network, type Secret } from '../../shared/gen/shoal/v1/objects.ts';
 import { FORMAT_2 } from '../../shared/migrations/format-2/migration.ts';
-import type { Conversion, Migration } from '../../shared/migrations/types.ts';
+import type { Conversion, Migration, Regrouping } from '../../shared/migrations/types.ts';
 
-type Labelled = Config | Secret;
+type Labelled = Config | Secret | Network;
 
 /** Returns the object with the labels set, or removed if their value is undefined. The labels are sorted. */
 export function withLabels<T extends Labelled>(
@@ -66,8 +66,37 @@ export const TEST_MIGRATION: Migration = {
   },
 };
 
+/** Returns a part of a network, which the previous release stores in the label `parts` of that network. */
+export function partOf({ id, meta }: Pick<Network, 'id' | 'meta'>, part: string): Network {
+  return Network.fromPartial({ id: `${id}:${part}`, meta });
+}
+
+/** Splits objects, and adds one for each task of a service that is named like the group. */
+const PARTS: Regrouping<'network', string[]> = {
+  table: 'network',
+  groupOf: ({ id }) => id.split(':')[0] ?? '',
+  isUser: () => true,
+  usesOf: ({ spec }, _, tasks) => new Map([[spec?.name ?? '', tasks.map(({ id }) => id).sort()]]),
+  expand: ({ name, objects, uses }) => [
+    ...objects.flatMap((network) => [
+      withLabels(network, { parts: undefined }),
+      ...(network.spec?.labels.parts?.split(',') ?? []).map((part) => partOf(network, part)),
+    ]),
+    ...uses.flat().map((id) => {
+      const meta = { version: 1, createdAtMs: 0, updatedAtMs: 0 };
+      return partOf({ id: name, meta }, `task-${id}`);
+    }),
+  ],
+  fold({ name, objects }) {
+    const parts = objects.flatMap(({ id }) => /:(?!task-)(.+)/.exec(id)?.[1] ?? []).join();
+    return objects.flatMap((one) =>
+      one.id === name ? withLabels(one, { parts: parts || undefined }) : [],
+    );
+  },
+};
+
 /** Leads to the current format in two steps, which are pending together. */
 export const TEST_MIGRATIONS: readonly Migration[] = [
   TEST_MIGRATION,
-  { format: 3, store: { conversions: [] } },
+  { format: 3, store: { conversions: [], regrouping: PARTS } },
 ];

@@ -3,7 +3,7 @@ import { type AnyObject, TABLE_NAMES } from '../../../manager/store/tables.ts';
 import { StoreSnapshotChunk } from '../../../shared/gen/shoal/v1/store.ts';
 import { migrateObjects } from '../../../shared/migrations/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { TEST_MIGRATION } from '../../support/test-migration.ts';
+import { TEST_MIGRATIONS } from '../../support/test-migration.ts';
 import type { World } from '../cluster/world.ts';
 
 type Host = Readonly<{
@@ -85,9 +85,14 @@ function objectsOf(store: Store): Objects {
 
 /** Converts a whole snapshot at once. The objects of a migrated store must not change if they are converted again. */
 function converted(snapshot: Buffer): Objects {
-  const { conversions } = TEST_MIGRATION.store;
-  const { objects } = StoreSnapshotChunk.decode(snapshot);
-  const migrated = migrateObjects([{ ...TEST_MIGRATION, store: { conversions } }], objects);
+  const { objects, format } = StoreSnapshotChunk.decode(snapshot);
+  const migrations = TEST_MIGRATIONS.map(
+    ({ store: { conversions, regrouping }, ...migration }) => ({
+      ...migration,
+      store: { conversions, ...(format === undefined && regrouping && { regrouping }) },
+    }),
+  );
+  const migrated = migrateObjects(migrations, objects);
   return Object.fromEntries(
     migrated.flatMap(({ kind }) => (kind ? [[`${kind.$case}/${kind.value.id}`, kind.value]] : [])),
   );

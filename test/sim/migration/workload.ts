@@ -13,9 +13,10 @@ import {
   configFixture,
   networkFixture,
   secretFixture,
+  serviceFixture,
   taskFixture,
 } from '../../support/objects.ts';
-import { withLabels } from '../../support/test-migration.ts';
+import { partOf, withLabels } from '../../support/test-migration.ts';
 import type { World } from '../cluster/world.ts';
 import { leaderOf, type Manager } from './manager.ts';
 
@@ -36,13 +37,17 @@ export class Workload {
 
   /** Returns the actions that create the objects of the first state. */
   static initial(): StoreAction[] {
-    return COUNTERS.flatMap((id) => [
+    const counters = COUNTERS.flatMap((id) => [
       createAction(
         'config',
         configFixture({ id, spec: { name: id, labels: { 'old.count': '0' } } }),
       ),
       createAction('secret', secretFixture({ id, spec: { name: id, labels: { config: id } } })),
     ]);
+    return [
+      ...counters,
+      createAction('service', serviceFixture({ id: 's', spec: { name: 'c1' } })),
+    ];
   }
 
   /** Starts one write. */
@@ -54,7 +59,7 @@ export class Workload {
     const count = random.pick(this.#counts);
     const config = store.get('config', count.id);
     if (config === undefined || random.chance(0.5)) {
-      const written = writer.write([this.#otherAction(store, isUpgraded)]);
+      const written = writer.write([this.#otherActions(store, isUpgraded)].flat());
       this.#world.watch('workload', written.catch(ignoreRefusal));
       return;
     }
@@ -89,7 +94,7 @@ export class Workload {
   }
 
   /** Changes an object that a conversion converts or reads. */
-  #otherAction(view: ReadView, isUpgraded: boolean): StoreAction {
+  #otherActions(view: ReadView, isUpgraded: boolean): StoreAction | StoreAction[] {
     const { random } = this.#world;
     const choice = random.pick(['network', 'secret', 'task', 'task']);
     const id = random.pick(COUNTERS);
@@ -98,9 +103,12 @@ export class Workload {
       return updateAction('secret', withLabels(secret, { edit: newId(random) }));
     if (choice === 'network') {
       const network = networkFixture({ id, spec: { name: id } });
-      return view.get('network', id)
-        ? removeAction('network', id)
-        : createAction('network', network);
+      const parts = isUpgraded
+        ? [network, partOf(network, 'a')]
+        : [withLabels(network, { parts: 'a' })];
+      return parts.map((one) =>
+        view.get('network', id) ? removeAction('network', one.id) : createAction('network', one),
+      );
     }
     const tasks = [...view.sorted('task')];
     if (tasks.length < MAX_TASKS) {
