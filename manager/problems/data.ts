@@ -3,6 +3,7 @@
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
 import { NodeAvailability, type Service, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { isDataMount } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import { leftDataCause } from '../../shared/model/volume/left-data.ts';
@@ -16,8 +17,11 @@ import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { lastBackupsNamed } from '../model/volumes/last-backups.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import type { LocationView } from '../model/volumes/locations/copies.ts';
+import { leftCopies } from '../model/volumes/locations/copies.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
-import { hasStarted, type LocationView, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { hasStarted } from '../model/volumes/locations/volume-set.ts';
 import { volumesOfTask } from '../safety/written-data.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
@@ -41,7 +45,7 @@ export function evaluateVolume(facts: Facts, id: string): Evaluation | undefined
   if (volume !== undefined) return evaluateClusterVolume(facts, volume);
   const location = view.get('location', id);
   if (location === undefined) return undefined;
-  const user = view.byName('service', location.services[0] ?? location.replicaServices[0] ?? '');
+  const user = view.byName('service', location.bindings[0]?.service ?? '');
   const { move } = location;
   return {
     name: location.volume,
@@ -54,8 +58,9 @@ export function evaluateVolume(facts: Facts, id: string): Evaluation | undefined
 
 /** Detects a service that continued without the data of a local volume. */
 export function dataLeftBehind(view: LocationView, service: Service): Finding {
-  for (const { volume, left, nodeName } of view.byKey('location', 'service', nameOf(service))) {
-    const oldest = left.at(-1);
+  for (const copy of view.byKey('location', 'service', nameOf(service))) {
+    const { volume, nodeName } = copy;
+    const oldest = leftCopies(view, copy).at(-1);
     if (oldest === undefined) continue;
     const use = (node: string) => `"shoal volume use ${volume} ${node}"`;
     const keep = `run ${use(nodeName)} to keep the new data`;
@@ -171,7 +176,12 @@ function localRows(view: ReadView, service: Service): VolumeRowJson[] {
   );
   const names = new Set(unrecorded.map(({ source }) => source));
   for (const { volume, nodeId, copyId } of records)
-    if (nodeId !== '' && !unwrittenOn(view.get('node', nodeId), volume, copyId)) names.add(volume);
+    if (
+      nodeId !== '' &&
+      !isHostPath(volume) &&
+      !unwrittenOn(view.get('node', nodeId), volume, copyId)
+    )
+      names.add(volume);
   const started = [...view.tasksOfService(service.id)].filter(hasStarted);
   return [...names].flatMap((name) => {
     const tasks = started.filter((task) => volumesOfTask(task).includes(name));

@@ -6,7 +6,7 @@ import { meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Facts, Finding } from './finding.ts';
 

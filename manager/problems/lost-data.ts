@@ -15,13 +15,9 @@ import { isDown, meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { lastBackupOf } from '../model/volumes/last-backups.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { placedLocations } from '../model/volumes/locations/placed.ts';
-import {
-  isActive,
-  nameOf,
-  setOfTask,
-  type VolumeSet,
-} from '../model/volumes/locations/volume-set.ts';
+import { isActive, setOfTask, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
 import { lossText, lostLocations } from '../safety/home.ts';
 import { retiredMounts } from '../safety/retired-data.ts';
 import { transferOfService } from '../safety/transfers.ts';

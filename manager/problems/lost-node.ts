@@ -4,7 +4,7 @@ import { type Node, NodeRole } from '../../shared/gen/shoal/v1/objects.ts';
 import { nodeReference } from '../model/find.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { replicaUsers } from '../model/volumes/locations/replica-copies.ts';
+import { replicaUsers } from '../model/volumes/locations/bindings.ts';
 import { setOfLocation } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 

@@ -8,7 +8,7 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { displayName } from '../model/find.ts';
 import { isDrained, meets } from '../model/nodes/node-state.ts';
 import { type StoredReplica, StoredTask, storedReplicas } from '../model/services/replicas.ts';
-import { nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { holdingTransfers } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
 import { crashLoop, jobFailed } from './failures.ts';

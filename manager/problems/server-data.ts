@@ -9,7 +9,9 @@ import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import type { InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { hasStarted, isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { leftCopies } from '../model/volumes/locations/copies.ts';
+import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
 import { nodeInventory, storageOfTask } from '../safety/inventory.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Doubt, doubt } from './server-doubts.ts';
@@ -67,7 +69,9 @@ export class ServerInventories {
       ...taskNodeIds,
       ...view
         .byKey('location', 'service', name)
-        .flatMap((record) => [record, ...record.left].flatMap(({ nodeId }) => nodeId || [])),
+        .flatMap((record) =>
+          [record, ...leftCopies(view, record)].flatMap(({ nodeId }) => nodeId || []),
+        ),
       ...clusterMounts(service.spec?.task).flatMap(
         ({ source }) => view.byName('volume', source)?.replication?.copies ?? [],
       ),

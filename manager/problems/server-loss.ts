@@ -24,7 +24,9 @@ import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { holdsBackups } from '../model/volumes/last-backups.ts';
-import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { servicesOf } from '../model/volumes/locations/copies.ts';
+import { isActive } from '../model/volumes/locations/volume-set.ts';
 import { isConverting } from '../model/volumes/replacements.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
 import type { ContentsDeps } from '../safety/ask-contents.ts';
@@ -261,9 +263,7 @@ function lossOf(
     ...[...store.tasksOfNode(nodeId)].flatMap(
       ({ serviceId }) => store.get('service', serviceId) ?? [],
     ),
-    ...records.flatMap(({ services }) =>
-      services.flatMap((name) => store.byName('service', name) ?? []),
-    ),
+    ...records.flatMap((copy) => servicesOf(store, copy)),
     ...volumes.flatMap((name) => store.byKey('service', 'volume', name)),
     ...([facts.proxies.length, facts.dns?.nodes.length].includes(1)
       ? store.byKey('service', 'route', PUBLIC_ROUTE)

@@ -3,7 +3,8 @@
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
-import { hasStarted, isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { type Doubt, doubt } from './server-doubts.ts';
 

@@ -1,7 +1,8 @@
-import type { Cluster, Node } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Cluster, Node, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { boundServices } from '../../shared/model/volume/copy-records.ts';
 import type { SubjectType } from '../../shared/problems/kinds.ts';
 import { problemId, problemOf } from '../../shared/problems/problem.ts';
 import { isSink } from '../integrations/events/settings.ts';
@@ -121,13 +122,13 @@ export class WorkQueue {
       case 'location':
         this.add('volume', object.id);
         this.add('node', object.nodeId);
-        this.#addServices(object.replicaServices);
+        this.#addUsers(object);
         // The remedy for a lost node depends on the data that it still has.
         if (previous && isDown(view.get('node', previous.nodeId))) {
           this.add('node', previous.nodeId);
           this.#addEach('cluster', view.all('cluster'));
         }
-        this.#addServices([...object.services, ...(previous?.services ?? [])]);
+        if (previous) this.#addUsers(previous);
         break;
       case 'volume':
         this.add('volume', object.id);
@@ -185,10 +186,16 @@ export class WorkQueue {
   #addDependentsOfNode(id: string): void {
     const view = this.#view;
     for (const { serviceId } of view.tasksOfNode(id)) this.add('service', serviceId);
-    for (const { services, replicaServices } of view.byKey('location', 'node', id))
-      this.#addServices([...services, ...replicaServices]);
+    for (const index of ['node', 'formerNode'] as const)
+      for (const copy of view.byKey('location', index, id)) this.#addUsers(copy);
     for (const { volumeId } of view.byKey('claim', 'node', id)) this.add('volume', volumeId);
     this.#addEach('volume', view.byKey('volume', 'copy', id));
+  }
+
+  /** Adds the services that use a copy, or the current one that has replaced it. */
+  #addUsers(copy: VolumeLocation): void {
+    const current = copy.succession ? this.#view.get('location', copy.succession.currentId) : copy;
+    if (current !== undefined) this.#addServices(boundServices(current));
   }
 
   #addServices(names: readonly string[]): void {

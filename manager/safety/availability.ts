@@ -18,7 +18,8 @@ import { replicaTasks, type SlotId, slotIdOf } from '../model/services/replica-t
 import { StoredTask } from '../model/services/replicas.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { hasCommonCopy } from '../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../model/volumes/task-data.ts';
 import { expectAction, updateAction } from '../store/tables.ts';
 import type { ReadView } from '../store/types.ts';
@@ -193,7 +194,9 @@ export class StopBudget {
   #isExempt(cause: StopCause, task: Task): boolean {
     const service = this.#serviceOf(task);
     const { stopsCopy, isExempt } = CAUSES[cause];
-    if (stopsCopy && this.#group === undefined && sharesOneCopy(service.spec?.labels)) return true;
+    const stopsTogether = () =>
+      sharesOneCopy(service.spec?.labels) || hasCommonCopy(this.#view, service);
+    if (stopsCopy && this.#group === undefined && stopsTogether()) return true;
     return isExempt(this.#view, service, task);
   }
 

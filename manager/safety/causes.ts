@@ -17,8 +17,8 @@ import { otherMembersOf } from '../model/services/availability-group.ts';
 import { runnableVersion } from '../model/services/pre-start.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf, losesVolume, type StorageView } from '../model/volumes/claims.ts';
-import { movingCopies } from '../model/volumes/locations/replica-copies.ts';
-import { isActive, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { isActive, tyingCopies } from '../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../store/types.ts';
 import { tieOf } from './home.ts';
 import type { Transfer } from './transfers.ts';
@@ -87,8 +87,7 @@ export const CAUSES: Readonly<Record<StopCause, Cause>> = {
     stopsCopy: true,
     isExempt: (view, service, task) =>
       BY_DRAIN.isExempt(view, service, task) ||
-      locationsOf(view, task).some(({ move }) => move?.allowDowntime) ||
-      followsOnlyCopy(view, service, task),
+      tyingCopies(view, task).some(({ move }) => move?.allowDowntime),
     remedy: (view, service, task) => {
       const node = view.get('node', task.nodeId);
       return node && isDrained(node)
@@ -231,25 +230,6 @@ function stateOf({ status }: Task): TaskState {
 function othersInSlot({ tasks }: StopFacts, task: Task, stopping: readonly Task[]): Task[] {
   return tasks(task).filter(
     (other) => isWanted(other.desiredState) && !stopping.some(({ id }) => id === other.id),
-  );
-}
-
-function locationsOf(view: ReadView, { localVolumes, nodeId, serviceName }: Task) {
-  return (localVolumes?.uses ?? [])
-    .flatMap(({ name }) => view.byKey('location', 'volume', name))
-    .concat(
-      view
-        .byKey('location', 'service', serviceName)
-        .filter((one) => one.replicaServices.includes(serviceName)),
-    )
-    .filter((location) => location.nodeId === nodeId);
-}
-
-/** Reports whether a drain moves the only copy of a service's replicas. None of them can keep running with that data. */
-function followsOnlyCopy(view: ReadView, service: Service, { slot }: Task): boolean {
-  const copies = movingCopies(view, service, slot);
-  return (
-    copies.some(({ move }) => !move?.isRequested) && otherMembersOf(view, service).length === 0
   );
 }
 

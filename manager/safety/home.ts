@@ -1,34 +1,34 @@
 // Decides where the tasks of a volume set can start. Only the gate for writing lets them start without their recorded data.
 import {
+  CopyStart,
   NodeAvailability,
   type Service,
   type Task,
-  TaskState,
   type VolumeLocation,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
-import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
-import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
-import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
-import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
 import { isDown, isLeaving } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { isLoose, isScratch, policyOf } from '../model/volumes/locations/bindings.ts';
+import type { LocationView } from '../model/volumes/locations/copies.ts';
+import { boundCopy, isUnwritten, isWritten } from '../model/volumes/locations/copies.ts';
 import {
+  hostPathsOf,
   leavesForReboot,
   moveProgress,
   placedLocations,
 } from '../model/volumes/locations/placed.ts';
-import { copiesOf, recalledTo } from '../model/volumes/locations/replica-copies.ts';
-import { slotVolumes } from '../model/volumes/locations/slot-volumes.ts';
+import type { SlotData } from '../model/volumes/locations/slot-volumes.ts';
+import { dataSlotOf, slotData } from '../model/volumes/locations/slot-volumes.ts';
 import {
   activeTasks,
-  boundUses,
+  isActive,
   isPinned,
-  type LocationView,
-  policyOf,
   setOfTask,
   type VolumeSet,
 } from '../model/volumes/locations/volume-set.ts';
@@ -58,11 +58,11 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
   const [first, ...others] = placed.filter(({ nodeId }) => !isDown(view.get('node', nodeId)));
   if (first === undefined) return homeOfGroup(view, set);
   const { nodeId, volume, move } = first;
-  const here = `volume ${volume} is on ${hostnameOf(view, nodeId)}`;
+  const here = `${dataText(volume)} is on ${hostnameOf(view, nodeId)}`;
   const progress = move && moveProgress(view, first);
   const apart = others.find((other) => other.nodeId !== nodeId);
   if (apart !== undefined) {
-    const there = `volume ${apart.volume} is on ${hostnameOf(view, apart.nodeId)}`;
+    const there = `${dataText(apart.volume)} is on ${hostnameOf(view, apart.nodeId)}`;
     const note = progress === undefined ? '' : `; ${reasonText(progress)}`;
     return { kind: 'wait', reason: `${here}, but ${there}${note}` };
   }
@@ -74,33 +74,15 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
 /** Returns how a task's volumes tie it to its node. Returns undefined if the ordinary rules apply. */
 export function tieOf(view: LocationView, service: Service, task: Task): Tie | undefined {
   if (task.nodeId === '') return undefined;
-  const copies = copiesOf(view, service);
-  // A task from the time when the replicas shared one copy has no record if another copy was chosen at the same moment.
-  const isReplaced = (name: string) =>
-    !copies.some(({ volume, nodeId }) => volume === name && nodeId === task.nodeId);
-  const chosen =
-    recalledTo(copies, task) ??
-    copies.find(({ volume }) =>
-      boundUses(task).some(({ name }) => name === volume && isReplaced(name)),
-    );
-  if (chosen !== undefined && chosen.nodeId !== task.nodeId)
-    return { kind: 'leave', reason: { code: 'volume-replaced', volume: chosen.volume } };
+  const replaced = slotData(service, task.spec, dataSlotOf(task)).find((data) =>
+    hasOtherCopy(view, service, task, data),
+  );
+  if (replaced !== undefined)
+    return { kind: 'leave', reason: { code: 'volume-replaced', volume: replaced.name } };
   const set = setOfTask(view, service, task);
   const node = view.get('node', task.nodeId);
   if (set === undefined || node === undefined) return undefined;
   const placed = placedLocations(set);
-  const bound = boundUses(task).map(({ name }) => name);
-  // A replica that is older than the choice of one copy can lack a record of its copy, as does a task that waits for a reboot.
-  const isUnrecorded =
-    sharesOneCopy(service.spec?.labels) || task.status?.state === TaskState.PENDING;
-  const shared = isUnrecorded ? slotVolumes(service, task.spec, task.slot) : [];
-  const replaced = set.locations.find(
-    ({ volume, nodeId, meta }) =>
-      nodeId !== task.nodeId && (bound.includes(volume) || (meta && shared.includes(volume))),
-  );
-  if (replaced !== undefined) {
-    return { kind: 'leave', reason: { code: 'volume-replaced', volume: replaced.volume } };
-  }
   const isWithoutVolumes = set.members.some(
     ({ tasks, volumes }) => volumes.length === 0 && tasks.some(({ id }) => id === task.id),
   );
@@ -113,8 +95,38 @@ export function tieOf(view: LocationView, service: Service, task: Task): Tie | u
   }
   if (leavesForReboot(set, node)) return { kind: 'stay' };
   const hasVolumes = placed.length > 0 || !isWithoutVolumes;
-  const moves = hasVolumes && set.policy !== 'require' && isLeaving(node);
+  const isFixed = set.policy === 'require' || hostPathsOf(set).length > 0;
+  const moves = hasVolumes && !isFixed && isLeaving(node);
   return moves && !isPinned(view, set, node.id) ? { kind: 'stay' } : undefined;
+}
+
+/**
+ * Reports whether a task can keep running although its slot is bound to the copy of another node. The slot then returns to
+ * the task's copy. An operator's choice, a move and a copy with data that the replicas share do not allow that.
+ */
+export function canStayApart(
+  view: LocationView,
+  service: Service,
+  data: SlotData,
+  copy: VolumeLocation,
+): boolean {
+  const isChosen = copy.isArriving || copy.nodeId === '' || copy.start === CopyStart.ADOPT;
+  if (data.sharing === 'one' || isChosen) return false;
+  if (data.sharing === 'once-written') return !isWritten(view, copy);
+  return data.isScratch || policyOf(service) === 'prefer' || isUnwritten(view, copy);
+}
+
+/** Reports whether a task uses a copy that is no longer that of its slot. */
+function hasOtherCopy(view: LocationView, service: Service, task: Task, data: SlotData): boolean {
+  const copy = boundCopy(view, service, dataSlotOf(task), data.name);
+  if (copy === undefined || copy.nodeId === task.nodeId) return false;
+  if (isHostPath(data.name) && isLoose(view, copy)) return copy.start === CopyStart.ADOPT;
+  if (data.sharing === 'one') return true;
+  // The task serves until its replacement on the other node does, and a step does not have the slot's binding.
+  const isHandedOver = [...view.tasksOfService(service.id)].some(
+    (other) => other.slot === task.slot && other.nodeId === copy.nodeId && isActive(other),
+  );
+  return !isHandedOver && !isPreStart(task) && !canStayApart(view, service, data, copy);
 }
 
 /** Returns the volumes for which a set waits, because their node is down or was removed. */
@@ -126,7 +138,7 @@ export function lostLocations(view: LocationView, set: VolumeSet): VolumeLocatio
 
 export function lossText(view: LocationView, { volume, nodeId, nodeName }: VolumeLocation): string {
   const state = view.get('node', nodeId) ? 'is down' : 'was removed';
-  return `volume ${volume} is on ${nodeName}, which ${state}`;
+  return `${dataText(volume)} is on ${nodeName}, which ${state}`;
 }
 
 /** Returns why a set waits for a node that is down or was removed, and the operator's choices. */
@@ -134,39 +146,29 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   const [awaited] = lostLocations(view, set);
   if (awaited === undefined) return undefined;
   const wait = view.get('node', awaited.nodeId) ? 'wait for the node, ' : '';
-  return `${lossText(view, awaited)}: ${wait}restore a backup as "shoal status" describes, or start without the data with "shoal volume use ${awaited.volume} --empty"`;
+  const restore = isHostPath(awaited.volume)
+    ? `copy its files to another node and run "shoal volume use ${awaited.volume} NODE"`
+    : 'restore a backup as "shoal status" describes';
+  return `${lossText(view, awaited)}: ${wait}${restore}, or start without the data with "shoal volume use ${awaited.volume} --empty"`;
+}
+
+function dataText(name: string): string {
+  return `${isHostPath(name) ? 'host path' : 'volume'} ${name}`;
 }
 
 /** Reports whether tasks continue without a volume whose node is lost. */
 function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation): boolean {
-  const { volume, nodeId, copyId, move, isArriving } = location;
+  const { nodeId, move, isArriving } = location;
   const node = view.get('node', nodeId);
   const isExpected =
     move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
   const permission = permissionFor('lostData', {
     policy: set.policy,
     isExpectedBack: node !== undefined && isExpected,
-    isUnwritten:
-      unwrittenOn(node, volume, copyId) !== undefined &&
-      set.members.every(({ service }) => hasComposeLifecycle(service.spec?.labels)),
-    isIncidental: isIncidental(set, volume),
+    isUnwritten: isUnwritten(view, location),
+    isScratch: isScratch(view, location),
   });
   return permission !== undefined;
-}
-
-/** Reports whether a volume belongs to an image, and the user has not chosen the policy `follow` for it. */
-function isIncidental(set: VolumeSet, volume: string): boolean {
-  const users = set.members.filter(({ volumes }) => volumes.includes(volume));
-  return (
-    users.length > 0 &&
-    users.every(({ service, volumes }) => {
-      const kindOf = (name: string) =>
-        usesOfVolume({ services: [service], locations: [] }, name)[0]?.kind;
-      const isChosenByUser =
-        policyOf(service) === 'follow' && volumes.every((name) => kindOf(name) === 'image');
-      return kindOf(volume) === 'image' && !isChosenByUser;
-    })
-  );
 }
 
 /**

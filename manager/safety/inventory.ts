@@ -2,7 +2,9 @@
 
 import { type NodeContents, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { classifyMount, hasCacheVolumes, storageOf } from '../../shared/model/volume/classify.ts';
+import { boundServices, isLeftCopy } from '../../shared/model/volume/copy-records.ts';
 import { sourceOnNode, usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
@@ -129,9 +131,9 @@ function candidatesOf(
       one.isDisposable = isDisposable && one.isDisposable !== false;
     }
   }
-  for (const record of view.byKey('location', 'node', nodeId)) {
-    if (record.nodeId === nodeId || record.left.some((one) => one.nodeId === nodeId))
-      candidate('volume', record.volume);
+  const left = view.byKey('location', 'formerNode', nodeId).filter(isLeftCopy);
+  for (const record of [...view.byKey('location', 'node', nodeId), ...left]) {
+    if (record.nodeId === nodeId && !isHostPath(record.volume)) candidate('volume', record.volume);
   }
   return [...found.values()];
 }
@@ -203,7 +205,7 @@ function useOf(
   const node = view.get('node', nodeId);
   const record = locations.find((one) => one.nodeId === nodeId);
   // A pass over all services is needed only for a volume that neither a record nor a task explains.
-  const recorded = locations.flatMap((one) => [...one.services, ...one.replicaServices]);
+  const recorded = locations.flatMap(boundServices);
   const named = [...new Set([...writers, ...recorded])];
   const known = named.flatMap((one) => view.byName('service', one) ?? []);
   const specs = known.length > 0 ? known : [...view.all('service')];

@@ -1,14 +1,17 @@
 // Decides which local volumes a node must not prune, although no container mounts them.
 
 import type { ReplacedVolume, Service, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
+import { CopyState } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
+import { isLeftCopy } from '../../shared/model/volume/copy-records.ts';
 import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { formerCopies, servicesOf } from '../model/volumes/locations/copies.ts';
 import { identityOf, transferredData } from '../model/volumes/locations/identity.ts';
 import { hasVolumeTemplates } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
@@ -19,9 +22,11 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
   const isLeft = view
     .byKey('location', 'volume', volume)
     .some(
-      ({ left, services, replicaServices }) =>
-        left.some((one) => one.nodeId === nodeId) &&
-        [...services, ...replicaServices].some((name) => view.byName('service', name)),
+      (current) =>
+        servicesOf(view, current).length > 0 &&
+        formerCopies(view, current).some(
+          (one) => one.nodeId === nodeId && (isLeftCopy(one) || one.state === CopyState.UNCHECKED),
+        ),
     );
   const isCarried = runningReleases(view)
     .flatMap(({ carries }) => carries)
@@ -31,7 +36,7 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
     isOfRemovedSlot(view, volume, nodeId) ||
     isLeft ||
     isCarried ||
-    isOfService(view, volume, nodeId) ||
+    isOfService(view, volume) ||
     isOfReplacement(view, volume, nodeId)
   );
 }
@@ -57,8 +62,8 @@ export function currentCopyOf(view: ReadView, volume: string, nodeId: string): s
   if (successor !== undefined) return successor.name;
   const records = view.byKey('location', 'volume', volume);
   if (records.some((one) => one.nodeId === nodeId)) return undefined;
-  const isReplaced = ({ left, abandoned, cleanups }: VolumeLocation) =>
-    [...left, ...abandoned, ...cleanups].some((one) => one.nodeId === nodeId);
+  const isReplaced = (current: VolumeLocation) =>
+    formerCopies(view, current).some((one) => one.nodeId === nodeId);
   const current = records.find((one) => one.nodeId !== '' && isReplaced(one));
   return current && `the copy on node ${current.nodeName}`;
 }
@@ -73,15 +78,11 @@ function isOfRemovedSlot(view: ReadView, volume: string, nodeId: string): boolea
   return usesOfCopy(view, volume, nodeId, services).length > 0;
 }
 
-/** Reports whether the copy is that of a replica, or the current one of a service that waits at a retired copy. */
-function isOfService(view: ReadView, volume: string, nodeId: string): boolean {
+/** Reports whether a volume has the current data of a service that waits at a retired copy. */
+function isOfService(view: ReadView, volume: string): boolean {
   const identity = identityOf(view, volume);
   if (identity === undefined) return false;
-  const isHeld = identity.holders.some(
-    (one) =>
-      one.nodeId === nodeId && mountsSource(view.get('service', one.serviceId)?.spec, volume),
-  );
-  if (isHeld || identity.retired.length === 0) return isHeld;
+  if (identity.retired.length === 0) return false;
   return [...view.all('service')].some(({ spec }) =>
     retiredMounts(view, spec).some((mount) => mount.identity.name === volume),
   );
@@ -122,10 +123,8 @@ function isRevertible(view: ReadView, { volume, nodeId, isStandalone }: Replaced
   return [...view.all('service')].some(
     ({ id, spec }) =>
       mountsSource(spec, volume) ||
-      identities.some(({ stack, holders }) =>
-        stack === ''
-          ? holders.some(({ serviceId }) => serviceId === id)
-          : stack === spec?.labels[STACK_LABEL],
+      identities.some(({ stack, writerIds }) =>
+        stack === '' ? writerIds.includes(id) : stack === spec?.labels[STACK_LABEL],
       ),
   );
 }

@@ -6,7 +6,8 @@ import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
-import { boundUses, nameOf } from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { tyingCopies } from '../model/volumes/locations/volume-set.ts';
 import { restartsInPlace } from '../model/volumes/reboot.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
@@ -81,7 +82,7 @@ function stopsOf(view: ReadView, node: Node, pinnedIds: readonly string[]): Stop
     const { order, parallelism } = currentPolicyOf(service);
     const startsFirst = (task: Task) =>
       task.volumes === undefined &&
-      boundUses(task).length === 0 &&
+      tyingCopies(view, task).length === 0 &&
       ((order === 'start-first' && canStartFirst(view, service.spec, task)) ||
         (order === 'automatic' && toleratesOverlap(task)) ||
         isReplacedFirst(view, service, task, 'move'));

@@ -11,9 +11,9 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isHostPath, isWithin } from '../../shared/model/volume/bind-paths.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import type { LocationView } from '../model/volumes/locations/copies.ts';
 import { transferredData } from '../model/volumes/locations/identity.ts';
 import { hasVolumeTemplates } from '../model/volumes/locations/slot-volumes.ts';
-import type { LocationView } from '../model/volumes/locations/volume-set.ts';
 import { intersects, sourcesOf } from './written-data.ts';
 
 /** A mount of a retired copy, by a spec that does not mount the current one. */

@@ -24,12 +24,8 @@ import { runningReleases } from '../model/services/releases.ts';
 import { isUpToDate } from '../model/services/spec-change.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { localVolumes } from '../model/volumes/local-volume.ts';
-import {
-  peersOf,
-  setOfLocation,
-  setOfTask,
-  type VolumeSet,
-} from '../model/volumes/locations/volume-set.ts';
+import { peersOf } from '../model/volumes/locations/bindings.ts';
+import { setOfLocation, setOfTask, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
 import { openReplacements } from '../model/volumes/replacements.ts';
 import { volumesOfSource } from '../model/volumes/volumes.ts';
 import type { Change, ReadView } from '../store/types.ts';

@@ -3,12 +3,8 @@ import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { isUpdating } from '../model/services/service-policy.ts';
-import {
-  activeTasks,
-  type Member,
-  nameOf,
-  type VolumeSet,
-} from '../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { activeTasks, type Member, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
 import { hasWrittenData } from '../model/volumes/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady } from './availability.ts';

@@ -68,8 +68,8 @@ type Situations = Readonly<{
     isExpectedBack: boolean;
     /** Whether the node's last report shows that no task has written to the volume. */
     isUnwritten: boolean;
-    /** Whether it is the volume of an image, and has its policy only from the other volumes of its services. */
-    isIncidental: boolean;
+    /** Whether the volume is for temporary files, caches, logs or packages. */
+    isScratch: boolean;
   }>;
 }>;
 
@@ -133,10 +133,9 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
   lostData: [
     { name: 'prefer', applies: (it) => !it.isExpectedBack && it.policy === 'prefer' },
     {
-      // A deployment sets the policy `follow` for the volumes and binds in the file. It covers neither of these.
-      name: 'not-covered-by-follow',
+      name: 'no-data',
       applies: (it) =>
-        !it.isExpectedBack && it.policy === 'follow' && (it.isUnwritten || it.isIncidental),
+        !it.isExpectedBack && it.policy === 'follow' && (it.isUnwritten || it.isScratch),
     },
   ],
 };

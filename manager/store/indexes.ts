@@ -4,6 +4,12 @@ import { routeSecrets } from '../../shared/model/http/routes.ts';
 import { portKey } from '../../shared/model/network/port-key.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
+import {
+  awaitsNode,
+  boundServices,
+  isCurrentCopy,
+  isLeftCopy,
+} from '../../shared/model/volume/copy-records.ts';
 import { holdersOf } from '../../shared/replication/record.ts';
 import { imageKeys, retainedImageKeys } from './image-keys.ts';
 import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
@@ -76,15 +82,18 @@ export const INDEXES: {
   },
   claim: { volume: ({ volumeId }) => [volumeId], node: ({ nodeId }) => [nodeId] },
   location: {
-    volume: ({ volume }) => [volume],
-    service: ({ services, replicaServices }) => [...new Set([...services, ...replicaServices])],
-    node: ({ nodeId, move, left }) =>
-      [nodeId, move?.toNodeId ?? '', ...left.map((one) => one.nodeId)].filter(Boolean),
-    state: ({ move, cleanups, deletion, identity }) => [
-      ...(identity?.retired.length ? ['transferred'] : []),
-      ...(deletion?.pending.length ? ['deleting'] : []),
-      ...(move ? ['moving'] : []),
-      ...(cleanups.length > 0 ? ['cleanup'] : []),
+    volume: (copy) => (isCurrentCopy(copy) ? [copy.volume] : []),
+    service: boundServices,
+    node: (copy) =>
+      isCurrentCopy(copy) ? [copy.nodeId, copy.move?.toNodeId ?? ''].filter(Boolean) : [],
+    name: ({ volume }) => (volume === '' ? [] : [volume]),
+    current: ({ succession }) => (succession ? [succession.currentId] : []),
+    formerNode: ({ succession, nodeId }) => (succession ? [nodeId] : []),
+    state: (record) => [
+      ...(record.identity?.retired.length ? ['transferred'] : []),
+      ...(record.deletion?.pending.length ? ['deleting'] : []),
+      ...(record.move ? ['moving'] : []),
+      ...(awaitsNode(record) || isLeftCopy(record) ? ['unsettled'] : []),
     ],
   },
   release: {

@@ -101,10 +101,11 @@ export interface IndexNames extends Record<TableName, string> {
   /** The keys are ids. */
   claim: 'volume' | 'node';
   /**
-   * `volume` and `service` have names, and the keys of `state` are `moving` and `cleanup`.
-   * `node` has the ids of the nodes with the current data, with earlier data, and with the copy of a move.
+   * `volume`, `service` and `node` list the current copies by their name, their services' names, and their node or destination.
+   * `name` lists the copies in every state. `current` and `formerNode` list the others by the id of the current copy and by node.
+   * The keys of `state` are `moving`, `unsettled`, `transferred` and `deleting`.
    */
-  location: 'volume' | 'service' | 'node' | 'state';
+  location: 'volume' | 'service' | 'node' | 'name' | 'current' | 'formerNode' | 'state';
   /** The keys of `state` are the states of releases, and `expiring`. */
   release: 'stack' | 'state';
   /** `secret` has the ids of the secrets that a service's spec mounts. */

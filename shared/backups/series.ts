@@ -8,10 +8,13 @@ import { dataKeyOf, type NamedBackup, nodeKeyOf } from './names.ts';
 type VolumeLocation = Readonly<{
   id: string;
   nodeId: string;
-  left: readonly Readonly<{ nodeId: string }>[];
-  abandoned: readonly Readonly<{ nodeId: string; untilMs: number }>[];
+  /** Set if the copy is not current. */
+  succession?: Readonly<{ currentId: string; untilMs: number }> | undefined;
   wasReplicated?: boolean | undefined;
 }>;
+
+/** The records of a volume's copies, by their state. */
+type CopyRecords = Readonly<Record<'current' | 'left' | 'abandoned', readonly VolumeLocation[]>>;
 
 /** The backups of the cluster's state or of one volume. */
 export type Series = Readonly<{
@@ -96,13 +99,13 @@ function lastOfCopies(
 }
 
 /**
- * Describes the series of a local volume. `copies` and `records` are all volumes and records with its name.
+ * Describes the series of a local volume. `copies` are all volumes with its name.
  * `silentNodeIds` are the nodes that have not reported their volumes, and can therefore have another one with that name.
  */
 export function describeSeries(
   row: VolumeRowJson,
   copies: readonly VolumeRowJson[],
-  records: readonly VolumeLocation[],
+  { current: records, left: leftCopies, abandoned }: CopyRecords,
   silentNodeIds: readonly string[],
 ): VolumeSeriesJson {
   const nodeOf = ({ Nodes }: VolumeRowJson) => Nodes[0]?.ID ?? '';
@@ -112,7 +115,8 @@ export function describeSeries(
   const separate = others.filter(({ Copy }) => Copy !== 'outdated');
   // Only the outdated source shows that a volume without a record has moved.
   const hasMoved = records.length === 0 && others.length > 0 && separate.length === 0;
-  const left = own?.left.map(({ nodeId }) => nodeId) ?? [];
+  const isOwn = ({ succession }: VolumeLocation) => succession?.currentId === own?.id;
+  const left = leftCopies.filter(isOwn).map(({ nodeId }) => nodeId);
   return {
     NodeKey: nodeKeyOf(nodeOf(row)),
     DataKey: own ? dataKeyOf(own) : '',
@@ -127,9 +131,9 @@ export function describeSeries(
       .filter(({ Copy }) => Copy === 'outdated')
       .map(nodeOf)
       .map(nodeKeyOf),
-    Abandoned: (own?.abandoned ?? []).map(({ nodeId, untilMs }) => ({
+    Abandoned: abandoned.filter(isOwn).map(({ nodeId, succession }) => ({
       NodeKey: nodeKeyOf(nodeId),
-      UntilMs: untilMs,
+      UntilMs: succession?.untilMs ?? 0,
     })),
   };
 }

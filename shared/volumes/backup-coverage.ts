@@ -10,10 +10,12 @@ import type {
   VolumeBackupSettings,
   VolumeLocation,
 } from '../gen/shoal/v1/objects.ts';
+import { CopyState } from '../gen/shoal/v1/objects.ts';
 import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
 import { isHostPath } from '../model/volume/bind-paths.ts';
 import { isDataMount } from '../model/volume/classify.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
+import { isCurrentCopy, isLeftCopy } from '../model/volume/copy-records.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
 import { holdsNothing } from './holds-nothing.ts';
@@ -64,9 +66,14 @@ export function withCoverage(
       return { ...row, Users, Backup: { Omitted: 'outdated' } };
     const SinceMs = deletedAtMs.get(Name);
     const since = SinceMs === undefined ? {} : { SinceMs };
+    const byState = {
+      current: ownRecords.filter(isCurrentCopy),
+      left: ownRecords.filter(isLeftCopy),
+      abandoned: ownRecords.filter(({ state }) => state === CopyState.ABANDONED),
+    };
     const Series =
       ID === ''
-        ? { ...describeSeries(row, copies.get(Name) ?? [], ownRecords, silent), ...since }
+        ? { ...describeSeries(row, copies.get(Name) ?? [], byState, silent), ...since }
         : undefined;
     const stored = lastBackups.get(Name) ?? [];
     const clusterId = stored[0]?.clusterId ?? '';

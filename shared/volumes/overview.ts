@@ -10,6 +10,8 @@ import {
   type VolumeClaim,
   type VolumeLocation,
 } from '../gen/shoal/v1/objects.ts';
+import { isHostPath } from '../model/volume/bind-paths.ts';
+import { isCurrentCopy, isLeftCopy } from '../model/volume/copy-records.ts';
 import { volumeHealth } from './health.ts';
 import type { HostVolume, MountedVolume, NodeReport } from './node-report.ts';
 import { supersededCheck } from './retired-copies.ts';
@@ -37,15 +39,19 @@ export function volumeOverview(
   const usage = new Map(
     reports.flatMap(({ report }) => report?.mounted ?? []).map((one) => [one.id, one]),
   );
-  const records = Map.groupBy(locations, ({ volume }) => volume);
+  const records = Map.groupBy(locations.filter(isCurrentCopy), ({ volume }) => volume);
+  const left = new Set(
+    locations.filter(isLeftCopy).map(({ volume, nodeId }) => `${volume} ${nodeId}`),
+  );
   const isRetired = supersededCheck(locations);
   const silent = new Set(reports.filter(({ report }) => !report).map(({ nodeId }) => nodeId));
   const rows = [
     ...volumes.map((volume) =>
       clusterRow(volume, claimsOf.get(volume.id) ?? [], byId, usage.get(volume.id)),
     ),
-    ...reports.flatMap((report) => hostRows(report, records, isRetired)),
+    ...reports.flatMap((report) => hostRows(report, records, left, isRetired)),
     ...locations
+      .filter((one) => isCurrentCopy(one) && !isHostPath(one.volume))
       .filter(({ volume, nodeId }) => silent.has(nodeId) && !isRetired(volume, nodeId))
       .map(unreachableRow),
   ];
@@ -97,6 +103,7 @@ function clusterRow(
 function hostRows(
   { nodeId, hostname, report }: NodeReport,
   records: ReadonlyMap<string, readonly VolumeLocation[]>,
+  left: ReadonlySet<string>,
   isRetired: (volume: string, nodeId: string) => boolean,
 ): VolumeRowJson[] {
   return (report?.own ?? []).map(
@@ -109,7 +116,7 @@ function hostRows(
       ...copyField(
         isRetired(name, nodeId)
           ? 'outdated'
-          : copyState(nodeId, isOutdated, records.get(name) ?? []),
+          : copyState(nodeId, isOutdated, left.has(`${name} ${nodeId}`), records.get(name) ?? []),
       ),
       ...(isUnwritten && { Unwritten: true }),
       ...(usedBytes !== undefined && { UsedBytes: usedBytes }),
@@ -133,13 +140,14 @@ function copyField(Copy: CopyState | undefined): Pick<VolumeRowJson, 'Copy'> {
 function copyState(
   nodeId: string,
   isOutdated: HostVolume['isOutdated'],
+  isLeft: boolean,
   records: readonly VolumeLocation[],
 ): CopyState | undefined {
   const own = records.find((record) => record.nodeId === nodeId);
   // A copy that an operator has chosen keeps its mark until a task uses it.
   if (own !== undefined && (!isOutdated || own.start === CopyStart.ADOPT)) return 'current';
   if (isOutdated) return 'outdated';
-  if (records.some(({ left }) => left.some((one) => one.nodeId === nodeId))) return 'left behind';
+  if (isLeft) return 'left behind';
   return records.length === 0 ? undefined : 'not current';
 }
 

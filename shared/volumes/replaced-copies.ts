@@ -2,6 +2,7 @@
 import type { VolumeRowJson } from '../docker/api/volume-overview.ts';
 import type { VolumeLocation } from '../gen/shoal/v1/objects.ts';
 import { REPLICATED_DRIVER } from '../model/volume/cluster-mounts.ts';
+import { isCurrentCopy } from '../model/volume/copy-records.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
 import type { NodeReport } from './node-report.ts';
 import { isSuperseded } from './retired-copies.ts';
@@ -31,7 +32,7 @@ export function withReplacements(
     rows.filter(({ Copy }) => Copy === undefined || Copy === 'current'),
     ({ Name }) => Name,
   );
-  const records = Map.groupBy(locations, ({ volume }) => volume);
+  const records = Map.groupBy(locations.filter(isCurrentCopy), ({ volume }) => volume);
   const exists = (name: string): boolean => {
     const copies = current.get(name) ?? [];
     const hasCopy = ({ nodeId }: VolumeLocation) =>

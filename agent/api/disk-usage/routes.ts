@@ -13,6 +13,7 @@ import { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { arrayOf, isNumber, isString, objectWith } from '../../../shared/json/shape.ts';
 import { isDown } from '../../../shared/model/node/down.ts';
+import { isLeftCopy } from '../../../shared/model/volume/copy-records.ts';
 import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
 import { type ClusterVolumeDeps, readNodesWithLocations } from '../engine/cluster-volumes.ts';
 import { checkHostUse, usesHosts } from '../engine/permissions.ts';
@@ -130,9 +131,9 @@ async function usageOf(deps: DiskUsageDeps, call: Call, node: Node): Promise<Hos
 
 /** Reports whether a service uses a node's volume, or whether the volume has data that a failover left behind. */
 function needs(locations: readonly LocationStatus[], nodeId: string, volume: string): boolean {
-  return locations.some(({ location, services }) => {
+  return locations.some(({ location, services, formerCopies }) => {
     if (location?.volume !== volume) return false;
-    const isLeft = location.left.some((left) => left.nodeId === nodeId);
+    const isLeft = formerCopies.some((one) => isLeftCopy(one) && one.nodeId === nodeId);
     return (
       isLeft || (services.length > 0 && [location.nodeId, location.move?.toNodeId].includes(nodeId))
     );

@@ -50,7 +50,7 @@ export function readVolumeLocations(deps: ClusterVolumeDeps, call: Call) {
   return read(deps, call, async (control, signal) => {
     const request = { volume: '', nodeId: '', withIdentities: true };
     const { locations } = await control.listVolumeLocations(request, signal);
-    return locations.flatMap(({ location }) => location ?? []);
+    return locations.flatMap(({ location, formerCopies }) => [location ?? [], formerCopies].flat());
   });
 }
 

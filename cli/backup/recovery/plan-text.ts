@@ -1,6 +1,7 @@
 import { nodeKeyOf } from '../../../shared/backups/names.ts';
 import { isMuchSmaller } from '../../../shared/backups/shrinkage.ts';
 import { humanSize } from '../../../shared/docker/size.ts';
+import { leftCopiesAmong } from '../../../shared/model/volume/copy-records.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { table } from '../../terminal/table.ts';
 import type { BackupImages } from '../images.ts';
@@ -178,11 +179,13 @@ function warningsOf(plan: Plan): string[] {
 
 /** Returns the newest backup from a node on which a failover has left the volume's data. */
 function leftBehind(
-  { locations }: LostCluster,
+  { locations, leftCopies }: LostCluster,
   { name, nodeId, backups }: PlannedVolume,
 ): StoredBackup | undefined {
   const record = locations.find((one) => one.volume === name && one.nodeId === nodeId);
-  const nodeKeys = record?.left.map((one) => nodeKeyOf(one.nodeId)) ?? [];
+  const nodeKeys = record
+    ? leftCopiesAmong(leftCopies, record).map((one) => nodeKeyOf(one.nodeId))
+    : [];
   return backups.find(({ nodeKey }) => nodeKeys.includes(nodeKey));
 }
 

@@ -7,6 +7,8 @@ import type {
   Volume,
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
+import { isCurrentCopy, isLeftCopy } from '../../../shared/model/volume/copy-records.ts';
 import { supersededCheck } from '../../../shared/volumes/retired-copies.ts';
 
 /** The objects of a cluster backup that a recovery plans with. */
@@ -16,7 +18,10 @@ export type LostCluster = Readonly<{
   services: readonly Service[];
   tasks: readonly Task[];
   volumes: readonly Volume[];
+  /** The current copies of local volumes. */
   locations: readonly VolumeLocation[];
+  /** The copies that a failover has left. */
+  leftCopies: readonly VolumeLocation[];
 }>;
 
 export function lostCluster(objects: readonly StoreObject[]): LostCluster {
@@ -31,8 +36,9 @@ export function lostCluster(objects: readonly StoreObject[]): LostCluster {
     volumes: kinds.flatMap((one) => (one.$case === 'volume' ? [one.value] : [])),
     // The original of `--keep-data` is no longer backed up, and no service waits for it.
     locations: records.filter(
-      ({ identity, volume, nodeId }) => !identity && !isRetired(volume, nodeId),
+      (one) => isCurrentCopy(one) && !isHostPath(one.volume) && !isRetired(one.volume, one.nodeId),
     ),
+    leftCopies: records.filter(isLeftCopy),
   };
 }
 

@@ -16,7 +16,7 @@ import {
   REPLICATED_DRIVER,
   sourceOfGroup,
 } from '../../../shared/model/volume/cluster-mounts.ts';
-import { sharesOneCopy } from '../../../shared/model/volume/copies.ts';
+import { boundServices, isBoundTo } from '../../../shared/model/volume/copy-records.ts';
 import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import { type LostCluster, nodeName, serviceName } from './state.ts';
@@ -219,16 +219,16 @@ function localCopies({ services, tasks, locations }: LostCluster): Copy[] {
     for (const { source } of mountsOf(service).filter(isPlain)) {
       for (const { slot, nodeId } of slots) {
         const name = expandedName(service, source, slot) ?? source;
-        const record = locations.find((one) => one.volume === name && one.services.includes(user));
-        const isOneCopy = slots.length === 1 || sharesOneCopy(service.spec?.labels);
-        const isRecorded = record !== undefined && (isOneCopy || name !== source);
-        add(name, isRecorded ? record.nodeId : nodeId, [user]);
+        const own = locations.filter((one) => one.volume === name && isBoundTo(one, user));
+        const record = own.find((one) => isBoundTo(one, user, slot)) ?? own[0];
+        add(name, record?.nodeId ?? nodeId, [user]);
       }
     }
   }
   // A record also outlives the tasks of its slot, and its service.
-  for (const { volume, nodeId, services: users } of locations) {
-    const existing = users.filter((user) =>
+  for (const copy of locations) {
+    const { volume, nodeId } = copy;
+    const existing = boundServices(copy).filter((user) =>
       services.some((one) => serviceName(one) === user && mountsOf(one).some(isPlain)),
     );
     if (nodeId !== '' && !copies.has(`${volume}/${nodeId}`)) add(volume, nodeId, existing);

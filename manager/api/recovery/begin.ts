@@ -1,17 +1,11 @@
-import {
-  type Service,
-  type Task,
-  TaskState,
-  type VolumeLocation,
-} from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { Recovery } from '../../../shared/gen/shoal/v1/recovery.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import type { RecoveryStart } from '../../../shared/process/manager-start.ts';
 import { progressAfter, runnableVersion, withFailedStep } from '../../model/services/pre-start.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
-import { slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
-import { isActive, locate } from '../../model/volumes/locations/volume-set.ts';
+import { isActive } from '../../model/volumes/locations/volume-set.ts';
 import { claimExemption } from '../../safety/stop.ts';
 import { Slot } from '../../scheduling/orchestrator/draft.ts';
 import { newTask } from '../../scheduling/orchestrator/tasks.ts';
@@ -34,7 +28,6 @@ export function beginRecovery(
   const hold = { reason: FIRST_REASON, hasNewNodes: false };
   return [
     updateAction('cluster', { ...cluster, recovery: Recovery.fromPartial(start) }),
-    ...missingLocations(view, services).map((location) => createAction('location', location)),
     ...services.flatMap((service) => [
       updateAction('service', {
         ...withoutRunningStep(service),
@@ -53,28 +46,6 @@ function withoutRunningStep(service: Service): Service {
   if (preStart === undefined || preStart.failed) return service;
   const reason = 'the cluster was restored from a backup, so its result is unknown';
   return withFailedStep({ ...service, preStart: progressAfter(preStart.completed) }, reason);
-}
-
-/** Returns the records of the local volumes whose node only the task history names. A backup can lack them. */
-function missingLocations(view: ReadView, services: readonly Service[]): VolumeLocation[] {
-  const found = new Map<string, VolumeLocation>();
-  const ids = new Set<string>();
-  for (const service of services) {
-    for (const [slot, tasks] of slotsOf(view, service)) {
-      const volumes = slotVolumes(service, service.spec?.task, slot);
-      for (const volume of volumes) {
-        const location = locate(view, { service, slot, tasks, volumes }, volume);
-        if (location === undefined || location.meta !== undefined) continue;
-        const key = `${volume}/${location.nodeId}`;
-        const shared = found.get(key);
-        const id = shared?.id ?? (ids.has(location.id) ? key : location.id);
-        const users = new Set([...(shared?.services ?? []), ...location.services]);
-        ids.add(id);
-        found.set(key, { ...location, id, services: [...users] });
-      }
-    }
-  }
-  return [...found.values()];
 }
 
 /**

@@ -3,6 +3,7 @@
 
 import {
   CopyStart,
+  CopyState,
   NodeState,
   type Service,
   type ServiceSpec,
@@ -18,9 +19,11 @@ import {
   SSH_ADDRESS_LABEL,
 } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { invalid, precondition } from '../../model/errors.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
+import { isSpread, replicaUsers } from '../../model/volumes/locations/bindings.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
 import { mounters } from '../../model/volumes/locations/volume-set.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
@@ -115,10 +118,9 @@ export function recordActions(
 ): StoreAction[] {
   const newIdOf = (id?: string) => pairs.find(({ lostId }) => lostId === id)?.newId;
   if (location?.identity !== undefined) {
-    const { holders, retired } = location.identity;
+    const { retired } = location.identity;
     const identity = {
       ...location.identity,
-      holders: holders.map((one) => ({ ...one, nodeId: newIdOf(one.nodeId) ?? one.nodeId })),
       retired: retired.map((one) => ({
         ...one,
         nodeIds: one.nodeIds.map((id) => newIdOf(id) ?? id),
@@ -128,6 +130,11 @@ export function recordActions(
       ? []
       : locationActions([{ ...location, identity }]);
   }
+  // The copies that are not current were lost with their nodes.
+  if (location?.succession !== undefined)
+    return location.state === CopyState.ABANDONED
+      ? []
+      : [removeAction('location', location.id, location.meta?.version)];
   const nodeId = newIdOf(location?.nodeId);
   if (location === undefined || nodeId === undefined) return [];
   // A node that replaces several others receives only one of the copies that replicas had there.
@@ -139,14 +146,15 @@ export function recordActions(
         (one) => one.nodeId === nodeId || (newIdOf(one.nodeId) === nodeId && isBound(view, one)),
       );
   if (isDisplaced) return [removeAction('location', location.id, location.meta?.version)];
-  const ended = { left: [], cleanups: [], move: undefined, moveError: '', isArriving: false };
+  const ended = { move: undefined, moveError: '', isArriving: false };
   const nodeName = hostnameOf(view, nodeId);
   return locationActions([{ ...location, ...ended, nodeId, nodeName, start: CopyStart.ADOPT }]);
 }
 
-/** Reports whether a slot can start only with the copy of a record. */
+/** Reports whether a record is the only copy of a service's volume. */
 function isBound(view: ReadView, location: VolumeLocation): boolean {
-  return mounters(view, location).length > 0;
+  const isShared = replicaUsers(view, location).length > 0 || isHostPath(location.volume);
+  return !isShared && mounters(view, location).some(({ service }) => !isSpread(view, service));
 }
 
 function serviceSpecOf(

@@ -33,8 +33,8 @@ export type PlacementRules = Readonly<{
   displaces: number;
   /** How strongly a task is tied to the node that has its slot's local volumes. */
   volume: (typeof VOLUME_POLICIES)[number];
-  /** Whether the replicas share the local volumes of one node. */
-  copies: (typeof COPY_MODES)[number];
+  /** Whether the replicas share the local volumes of one node. Empty if the service has not chosen. */
+  copies: (typeof COPY_MODES)[number] | '';
   /** The services of a stack with the same group run on one node. Empty if the service is in no group. */
   group: string;
   /** The total reservations of the group, including its services that do not exist yet. */
@@ -72,9 +72,9 @@ const PARSERS: LabelParser = {
   volume: {
     read: oneOf(...VOLUME_POLICIES),
     expected: 'follow, prefer, require or ignore',
-    otherwise: 'prefer',
+    otherwise: 'follow',
   },
-  copies: { read: oneOf(...COPY_MODES), expected: 'one or per-node', otherwise: 'per-node' },
+  copies: { read: oneOf(...COPY_MODES), expected: 'one or per-node', otherwise: '' },
   group: {
     read: (text) => (/^[\w.-]{1,128}$/.test(text) ? text : undefined),
     expected: 'a name of at most 128 letters, digits, dots, hyphens and underscores',
@@ -128,8 +128,7 @@ export function placementOf(labels: Labels): PlacementRules | undefined {
     order: read('order'),
     priority: read('priority'),
     displaces: read('displaces'),
-    // Replicas that share a copy wait for it, unless the service sets another policy.
-    volume: sharesOneCopy(labels) && !(PLACE_VOLUME_LABEL in labels) ? 'follow' : read('volume'),
+    volume: read('volume'),
     copies: read('copies'),
     group: read('group'),
     'group-reserve': read('group-reserve'),

@@ -4,6 +4,7 @@ import type { CopiedDisk, CopiedDiskResponse } from '../../../shared/gen/shoal/v
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { RESTORED_LABEL } from '../../../shared/labels/names.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { afterRollback } from '../../../shared/replication/transitions.ts';
 import { contendedWrite } from '../../model/loop/contended-write.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
@@ -59,7 +60,9 @@ function restoredActions({ store, random }: Deps, node: Node): StoreAction[] {
   });
   const names = [
     ...(spec?.labels[RESTORED_LABEL]?.split(',') ?? []),
-    ...store.byKey('location', 'node', id).flatMap((one) => (one.nodeId === id ? one.volume : [])),
+    ...store
+      .byKey('location', 'node', id)
+      .flatMap((one) => (one.nodeId === id && !isHostPath(one.volume) ? one.volume : [])),
     ...[...store.tasksOfNode(id)].filter(isActive).flatMap(volumesOfTask),
     ...copies.flatMap(({ volume, next }) => (next.unverified ? (volume.spec?.name ?? '') : [])),
   ];

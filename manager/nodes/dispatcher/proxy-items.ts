@@ -3,6 +3,7 @@ import type { Node, RouteCertificate } from '../../../shared/gen/shoal/v1/object
 import { sameValue } from '../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import { isPublic } from '../../../shared/model/http/internal-routes.ts';
+import { boundServices } from '../../../shared/model/volume/copy-records.ts';
 import { INTERNAL_PROXY_KEY, keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
 import type { Item } from '../../model/nodes/items.ts';
 import { hostCertificateOf, httpChallengeOf } from '../../model/routes/certificates.ts';
@@ -84,7 +85,7 @@ export class ProxyItems {
       if (this.#isRouted(serviceId)) services.add(serviceId);
     } else if (change.table === 'location') {
       // The proxies hold requests while a volume moves.
-      for (const name of change.object.services) {
+      for (const name of boundServices(change.object)) {
         const id = this.#view.byName('service', name)?.id ?? '';
         if (this.#isRouted(id)) services.add(id);
       }

@@ -17,6 +17,7 @@ import { newId } from '../../../shared/ids.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { isLeftCopy } from '../../../shared/model/volume/copy-records.ts';
 import { newJoinSecret } from '../../../shared/pki/join-token.ts';
 import { isLastCopy, itemText } from '../../../shared/volumes/inventory.ts';
 import type { NodeGet } from '../../../shared/volumes/node-report.ts';
@@ -408,7 +409,8 @@ class PoolLoop implements LoopBody {
     return (
       store.countByKey('claim', 'node', nodeId) > 0 ||
       store.countByKey('volume', 'copy', nodeId) > 0 ||
-      store.countByKey('location', 'node', nodeId) > 0
+      store.countByKey('location', 'node', nodeId) > 0 ||
+      store.byKey('location', 'formerNode', nodeId).some(isLeftCopy)
     );
   }
 

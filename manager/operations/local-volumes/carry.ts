@@ -6,18 +6,16 @@ import {
   CopyStart,
   type DataCarry,
   type Release,
-  type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
-import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { isRunning } from '../../model/services/releases.ts';
-import { locationActions, relocated } from '../../model/volumes/locations/records.ts';
-import { isActive, mounters, newLocation } from '../../model/volumes/locations/volume-set.ts';
+import { CopyDraft } from '../../model/volumes/locations/records.ts';
+import { isActive, mounters } from '../../model/volumes/locations/volume-set.ts';
 import type { Grant } from '../../safety/grant.ts';
 import { grantTransfer } from '../../safety/transfer-stop.ts';
 import { carryTransfer, type Transfer } from '../../safety/transfers.ts';
@@ -174,59 +172,27 @@ function checkSites(view: ReadView, { carries, services }: Release, carry: DataC
   if (!isCovered) throw new CarryError(carry, 'the data has moved to another node: try again');
 }
 
-/** Returns the writes that make each new volume the current copy of its services. */
+/** Returns the writes that make each new copy the current one of the slots that have used its original. */
 function recordActions(view: ReadView, carries: readonly DataCarry[]): StoreAction[] {
-  const locations = carries.flatMap(({ id: copyId, nodeId, to, owners }) => {
-    const [service] = owners;
-    if (service === undefined || to === undefined) return [];
-    const { source: volume } = to;
-    const records = view.byKey('location', 'volume', volume);
-    const isShared = carries.filter((one) => one.to?.source === volume).length > 1;
-    const created = newLocation(view, { volume, service, nodeId });
+  const draft = new CopyDraft(view);
+  for (const { id: copyId, nodeId, from, to, owners } of carries) {
+    if (to === undefined) continue;
+    const { source: name, service, slot } = to;
+    const services = [...new Set([service, ...owners])];
+    const nodeIds = carries.flatMap((one) => (one.to?.source === name ? one.nodeId : []));
+    const place = { nodeId, copyId, start: CopyStart.ADOPT };
+    const others = draft.current(name).filter((one) => !nodeIds.includes(one.nodeId));
     const own =
-      records.find((one) => one.nodeId === nodeId) ??
-      records.find((one) => !isShared && mounters(view, one).length === 0) ??
-      (isShared ? { ...created, id: `${volume}/${service}/${copyId}` } : created);
-    const others = records
-      .filter((one) => !isShared && one !== own && one.services.some((it) => owners.includes(it)))
-      .map((one) => ({ ...one, services: one.services.filter((it) => !owners.includes(it)) }));
-    const current = relocated(view, own, { nodeId, copyId, start: CopyStart.ADOPT });
-    return [{ ...current, services: owners, left: [] }, ...others];
-  });
-  const unowned = carries.flatMap((carry) => replicaRecords(view, carries, carry));
-  return locationActions([
-    ...new Map([...unowned, ...locations].map((one) => [one.id, one])).values(),
-  ]);
-}
-
-/**
- * Returns the records for a copy that several replicas mount by one name. They take effect once the service has one
- * replica, whose node accepts the volume only with the id of this copy. As after scaling up, the service's own record is
- * that of its first slot.
- */
-function replicaRecords(
-  view: ReadView,
-  all: readonly DataCarry[],
-  carry: DataCarry,
-): VolumeLocation[] {
-  const { id: copyId, nodeId, to, owners } = carry;
-  if (owners.length > 0 || to === undefined || isHostPath(to.source)) return [];
-  const { source: volume, service, slot } = to;
-  const records = view.byKey('location', 'volume', volume);
-  const released = (one: VolumeLocation) => ({
-    ...one,
-    services: one.services.filter((name) => name !== service),
-  });
-  const own = released(
-    records.find((one) => one.nodeId === nodeId) ?? {
-      ...newLocation(view, { volume, service, nodeId }),
-      id: `${volume}/${service}/${copyId}`,
-    },
-  );
-  const current = relocated(view, own, { nodeId, copyId, start: CopyStart.ADOPT });
-  if (slot !== 1) return [current];
-  const outdated = records.filter(
-    (one) => !all.some((other) => other.nodeId === one.nodeId && other.to?.source === volume),
-  );
-  return [{ ...current, services: [...own.services, service] }, ...outdated.map(released)];
+      draft.on(name, nodeId) ??
+      others.find((one) => nodeIds.length === 1 && mounters(view, one).length === 0);
+    const copy = own ? draft.relocate(own, place, 'holds-nothing') : draft.create(name, place);
+    for (const former of draft.formerOf(copy)) draft.apply(former, 'abandon');
+    for (const other of others) if (other.id !== copy.id) draft.unbind(other, services);
+    const slots = (draft.on(from?.source ?? '', nodeId)?.bindings ?? []).flatMap((one) =>
+      one.service === from?.service && slot > 0 ? one.slot : [],
+    );
+    for (const user of services) draft.bind(copy, { service: user, slot });
+    for (const one of slots) draft.bind(copy, { service, slot: one });
+  }
+  return draft.actions;
 }

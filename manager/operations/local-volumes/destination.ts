@@ -5,8 +5,10 @@ import { reasonText } from '../../../shared/reasons/text.ts';
 import { disruptionOf } from '../../model/nodes/node-state.ts';
 import { otherMembersOf } from '../../model/services/availability-group.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
+import { avoidedNodes } from '../../model/volumes/locations/assignment.ts';
+import { leftCopies } from '../../model/volumes/locations/copies.ts';
 import type { Need } from '../../model/volumes/locations/need.ts';
-import { avoidedNodes } from '../../model/volumes/locations/records.ts';
+import { hostPathsOf } from '../../model/volumes/locations/placed.ts';
 import { setOfLocation, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { NodeInfo } from '../../scheduling/scheduler/filter.ts';
 import { separateGroupOf } from '../../scheduling/scheduler/group.ts';
@@ -55,7 +57,7 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
   const refusalOf = (info: NodeInfo) => {
     const failed = filters.find((filter) => !filter.passes(info));
     if (failed !== undefined) return reasonText(failed.detail(info));
-    return avoided.get(info.node.id) ?? copyRefusal(set, info.node);
+    return avoided.get(info.node.id) ?? copyRefusal(view, set, info.node);
   };
   const spreadIds = new Set(
     set.members
@@ -125,11 +127,16 @@ function otherMoves(view: ReadView, set: VolumeSet): VolumeLocation[] {
     .filter(({ id, move }) => move?.toNodeId && !set.locations.some((own) => own.id === id));
 }
 
-function copyRefusal({ locations }: VolumeSet, node: Node): string | undefined {
+function copyRefusal(view: ReadView, set: VolumeSet, node: Node): string | undefined {
+  const { locations } = set;
+  const path = hostPathsOf(set).find(({ nodeId }) => nodeId !== node.id);
+  if (path !== undefined) return `the host path ${path.volume} stays on ${path.nodeName}`;
   if (locations.every(({ nodeId }) => nodeId === node.id)) return undefined;
   const disruption = disruptionOf(node);
   if (disruption !== undefined) return `is being ${disruption}`;
-  const earlier = locations.find(({ left }) => left.some(({ nodeId }) => nodeId === node.id));
+  const earlier = locations.find((one) =>
+    leftCopies(view, one).some(({ nodeId }) => nodeId === node.id),
+  );
   if (earlier === undefined) return undefined;
   return `has earlier data of volume ${earlier.volume}, so first choose a copy with "shoal volume use"`;
 }

@@ -8,18 +8,15 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { problemFields } from '../../../shared/reasons/write.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
+import { isSpare } from '../../model/volumes/locations/bindings.ts';
 import { needOf } from '../../model/volumes/locations/need.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
-import {
-  locationActions,
-  movedTo,
-  withLeftCopiesMoved,
-} from '../../model/volumes/locations/records.ts';
-import { isSpare } from '../../model/volumes/locations/replica-copies.ts';
+import { CopyDraft, locationActions } from '../../model/volumes/locations/records.ts';
 import {
   isActive,
   setOfLocation,
@@ -28,7 +25,6 @@ import {
 import type { Grant } from '../../safety/grant.ts';
 import { moveTransfer, type Transfer } from '../../safety/transfers.ts';
 import { grantMove, servingImages } from '../../safety/volume-move.ts';
-import { removeAction } from '../../store/tables.ts';
 import type { VolumeCopier } from './copier.ts';
 import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';
 import { begun, dropped, hasData, nextStep, withProblem } from './step.ts';
@@ -130,19 +126,18 @@ export class MoveDriver implements Driver {
       }
       starts.set(location.id, CopyStart.KEEP);
     }
-    const ended = (location: VolumeLocation) => {
-      const start = starts.get(location.id);
-      const { move: _, ...staying } = location;
-      return start === undefined ? staying : movedTo(store, location, { nodeId, copyId, start });
-    };
-    await attempt.write(() => [
-      // The destination has set aside the copy that a former replica had there.
-      ...leaving(this.#current)
-        .flatMap(({ volume }) => store.byKey('location', 'volume', volume))
-        .filter((one) => one.nodeId === nodeId && isSpare(store, one))
-        .map(({ id, meta }) => removeAction('location', id, meta?.version)),
-      ...locationActions(withLeftCopiesMoved(store, placedLocations(this.#current.set).map(ended))),
-    ]);
+    await attempt.write(() => {
+      const draft = new CopyDraft(store);
+      for (const location of placedLocations(this.#current.set)) {
+        const start = starts.get(location.id);
+        const spare = draft.on(location.volume, nodeId);
+        // The destination has set aside the copy that a former replica had there.
+        if (start !== undefined && spare && isSpare(store, spare)) draft.forget(spare);
+        if (start === undefined) draft.update(location, { move: undefined });
+        else draft.relocate(location, { nodeId, copyId, start }, 'move');
+      }
+      return draft.actions;
+    });
     log.info('moved volumes', { volumes: [...starts.keys()].join(), node: nodeId });
   }
 
@@ -150,11 +145,9 @@ export class MoveDriver implements Driver {
     if (error instanceof WriteError || error instanceof TaskChanged) return [];
     const { set, move } = this.#current;
     const problem = messageOf(error);
-    return locationActions(
-      move.phase === MovePhase.WAITING && !move.isRequested
-        ? withProblem(set, problem)
-        : begun(set, newId(this.#deps.random), problem),
-    );
+    return move.phase === MovePhase.WAITING && !move.isRequested
+      ? locationActions(withProblem(set, problem))
+      : begun(this.#deps.store, set, newId(this.#deps.random), problem);
   }
 
   async #choose(attempt: Attempt): Promise<void> {
@@ -163,7 +156,7 @@ export class MoveDriver implements Driver {
     const need = needOf(store, set) ?? 'drain';
     if (need === 'capacity' && fitsAtHome(this.#deps, set)) {
       await reachSources(this.#deps, set, attempt.signal);
-      await attempt.write(() => locationActions(dropped(this.#current.set, '')));
+      await attempt.write(() => dropped(store, this.#current.set, ''));
       return;
     }
     const volumes = await this.#measure(set, attempt.signal);
@@ -233,6 +226,7 @@ export class MoveDriver implements Driver {
     const { store, copier } = this.#deps;
     const measured: Measured[] = [];
     for (const location of placedLocations(set)) {
+      if (isHostPath(location.volume)) continue;
       const facts = await copier.inspect(location.nodeId, location.volume, signal);
       const others = facts.runningContainers.filter(({ taskId }) => {
         const task = store.get('task', taskId);
@@ -282,7 +276,7 @@ export async function reachSources(
   const timer = clock.after(RESPONSE_MS, () => expiry.abort(new Error('no response')));
   try {
     for (const { nodeId, volume } of placedLocations(set)) {
-      if (store.get('node', nodeId) !== undefined)
+      if (store.get('node', nodeId) !== undefined && !isHostPath(volume))
         await copier.inspect(nodeId, volume, AbortSignal.any([signal, expiry.signal]));
     }
   } finally {

@@ -1,6 +1,7 @@
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { sleep } from '../../../shared/clock.ts';
-import { MovePhase, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import { MovePhase } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
 import { locationActions } from '../../model/volumes/locations/records.ts';
 import { setOfLocation, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
@@ -31,7 +32,7 @@ export class Mover {
       case 'idle':
         return 'done';
       case 'drop':
-        await this.#write(dropped(set, 'the source node was removed'), signal);
+        await this.#write(dropped(this.#deps.store, set, 'the source node was removed'), signal);
         return 'again';
       case 'end':
         return await this.#end(id, signal);
@@ -41,7 +42,7 @@ export class Mover {
         await this.#begin(set, step.problem, signal);
         return step.problem === '' ? 'again' : 'later';
       case 'wait':
-        await this.#write(withProblem(set, step.problem), signal);
+        await this.#write(locationActions(withProblem(set, step.problem)), signal);
         return 'done';
       default:
         return await advance(this.#deps, new MoveDriver(this.#deps, id, this.#limits), {}, signal);
@@ -61,7 +62,7 @@ export class Mover {
       return 'again';
     }
     await reachSources(this.#deps, set, signal);
-    await this.#write(dropped(set, ''), signal);
+    await this.#write(dropped(this.#deps.store, set, ''), signal);
     return 'again';
   }
 
@@ -80,11 +81,11 @@ export class Mover {
   }
 
   #begin(set: VolumeSet, problem: string, signal: AbortSignal): Promise<void> {
-    return this.#write(begun(set, newId(this.#deps.random), problem), signal);
+    return this.#write(begun(this.#deps.store, set, newId(this.#deps.random), problem), signal);
   }
 
-  async #write(locations: readonly VolumeLocation[], signal: AbortSignal): Promise<void> {
-    if (locations.length > 0) await this.#deps.writer.write(locationActions(locations), signal);
+  async #write(actions: readonly StoreAction[], signal: AbortSignal): Promise<void> {
+    if (actions.length > 0) await this.#deps.writer.write(actions, signal);
   }
 
   #setOf(id: string): VolumeSet | undefined {

@@ -6,19 +6,23 @@ import { type Node, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
+import { isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { disruptionOf, isJoining, isLeaving } from '../../model/nodes/node-state.ts';
 import { runningReleases } from '../../model/services/releases.ts';
-import { nameOf, peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
+import { nameOf, peersOf } from '../../model/volumes/locations/bindings.ts';
+import { hasOtherWrites } from '../../model/volumes/locations/copies.ts';
+import { setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import { openReplacements } from '../../model/volumes/replacements.ts';
 import { retiredMounts } from '../../safety/retired-data.ts';
 import type { Change } from '../../store/types.ts';
 import { type CarryDeps, CarryDriver } from './carry.ts';
-import { cleanUp, forgetIfEmpty, forgetIfRemoved, reinstateIfDeleted } from './cleanup.ts';
+import { forgetIfEmpty, forgetIfRemoved, reinstateIfDeleted } from './cleanup.ts';
 import { type DeletionDeps, deleteCopies, nodesWithDeletions } from './deletion.ts';
 import type { MoverDeps } from './move.ts';
 import { Mover } from './mover.ts';
+import { reconcileCopy } from './reconcile-copy.ts';
 import { runRecorder } from './recorder.ts';
 import { type ReplacementDeps, ReplacementDriver } from './replace/driver.ts';
 import { advance, type Failures, type Outcome, type StoredDriver } from './transfer.ts';
@@ -46,9 +50,8 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
   const mover = new Mover(deps);
   const isFirstOfSet = (id: string) => {
     const location = store.get('location', id);
-    const [first] = location
-      ? setOfLocation(store, location).locations.filter((one) => one.meta)
-      : [];
+    const [first] =
+      location && isCurrentCopy(location) ? setOfLocation(store, location).locations : [];
     if (first !== undefined && first.id !== id) moves.request(first.id);
     return first?.id === id;
   };
@@ -57,9 +60,8 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
     isFirstOfSet(id) ? await mover.step(id, signal) : 'done',
   );
   const cleanups = workersOf(deps, signal, async (id) => {
-    await cleanUp(deps, id, signal);
     await forgetIfEmpty(deps, id, signal);
-    return 'done';
+    return await reconcileCopy(deps, id, signal);
   });
   const waiting = workersOf(deps, signal, (id) => reinstateIfDeleted(deps, id, signal));
   const deletions = workersOf(deps, signal, (id) => deleteCopies(deps, id, signal), SHORT_PAUSES);
@@ -70,10 +72,12 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
       recorded.notify();
       for (const { nodeId } of object.deletion?.pending ?? []) deletions.request(nodeId);
       if ((object.identity ?? object.deletion) !== undefined) return;
-      if (object.cleanups.length > 0) cleanups.request(object.id);
-      // The remaining copy of a service can now be its only one.
+      if (object.succession || object.bindings.every(({ slot }) => slot === 0))
+        cleanups.request(object.id);
+      // A destination can have become free, and the remaining copy of a service can now be its only one.
       if (change.action === 'remove')
-        for (const service of object.replicaServices) requestFor(service, 'soon');
+        for (const { id } of store.byKey('location', 'volume', object.volume))
+          moves.request(id, 'now');
       const isRequest = object.move?.isRequested === true && object.move.id !== previous?.move?.id;
       moves.request(object.id, isRequest ? 'now' : 'soon');
     } else if (change.table === 'node' && isRelevant(change)) {
@@ -88,7 +92,8 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
         ? [...store.all('location')].filter(({ nodeId }) => isLeaving(store.get('node', nodeId)))
         : [];
       for (const { id } of [...own, ...moving, ...drained]) moves.request(id, 'now');
-      for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id, 'now');
+      for (const { id } of store.byKey('location', 'formerNode', change.object.id))
+        cleanups.request(id, 'now');
     } else if (change.table === 'cluster') {
       if (!sameValue(change.object.volumeReplacements, change.previous?.volumeReplacements))
         for (const { id } of store.byKey('location', 'state', 'moving')) moves.request(id, 'now');
@@ -98,9 +103,9 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
       const { object, previous } = change;
       const hasLeft =
         previous && isOnNode(previous) && (change.action === 'remove' || !isOnNode(object));
-      if (hasLeft && object.localVolumes?.uses.some(({ isPerNode }) => isPerNode)) {
-        for (const { id, nodeId } of store.byKey('location', 'service', object.serviceName))
-          if (nodeId === object.nodeId) cleanups.request(id);
+      for (const { name } of hasLeft ? (object.localVolumes?.uses ?? []) : []) {
+        for (const { id, nodeId } of store.byKey('location', 'name', name))
+          if (nodeId === object.nodeId) cleanups.request(id, 'now');
       }
       const isStuck = object.status?.state === TaskState.PENDING && object.status.err !== '';
       if (isStuck && taskReason(object.status)?.code === 'data-retired')
@@ -126,7 +131,7 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
     if (store.count('location') > 0) for (const change of changes) onChange(change);
   });
   try {
-    for (const { id } of store.byKey('location', 'state', 'cleanup')) cleanups.request(id);
+    for (const { id } of store.byKey('location', 'state', 'unsettled')) cleanups.request(id);
     for (const { id, spec } of store.all('service'))
       if (retiredMounts(store, spec).length > 0) waiting.request(id);
     for (const id of nodesWithDeletions(store)) deletions.request(id);
@@ -218,6 +223,7 @@ function isRelevant({ object, previous, action }: Extract<Change, { table: 'node
     disruptionOf(object) !== disruptionOf(previous) ||
     isJoining(object) !== isJoining(previous) ||
     (isCordoned(object) && !sameValue(rebootInputs(object), rebootInputs(previous))) ||
+    (isLeaving(object) && hasOtherWrites(object, previous)) ||
     object.status?.state !== previous?.status?.state ||
     (object.description === undefined) !== (previous?.description === undefined)
   );

@@ -5,16 +5,14 @@ import {
   NodeAvailability,
   type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { disruptionOf, isDown } from '../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
+import type { LocationView } from '../../model/volumes/locations/copies.ts';
 import { needOf, sourceObstacle } from '../../model/volumes/locations/need.ts';
 import { leavesForReboot, placedLocations } from '../../model/volumes/locations/placed.ts';
-import { withoutMove } from '../../model/volumes/locations/records.ts';
-import {
-  activeTasks,
-  type LocationView,
-  type VolumeSet,
-} from '../../model/volumes/locations/volume-set.ts';
+import { CopyDraft } from '../../model/volumes/locations/records.ts';
+import { activeTasks, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import { replacementObstacle } from '../../model/volumes/replacements.ts';
 import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 import type { VolumeFacts } from './copier.ts';
@@ -68,23 +66,34 @@ export function nextStep(view: LocationView, set: VolumeSet): Step {
   return { kind: 'advance', move };
 }
 
-/** Returns the records with a new move that has no destination yet. An earlier move's copies are discarded. */
-export function begun(set: VolumeSet, id: string, problem: string): VolumeLocation[] {
+/** Returns the writes that give a set a new move without a destination. An earlier move's copies are discarded. */
+export function begun(
+  view: LocationView,
+  set: VolumeSet,
+  id: string,
+  problem: string,
+): StoreAction[] {
   const isInUse =
     set.locations.some(({ move }) => move?.isInUse) || activeTasks(set).some(isOnNode);
   const move = LocationMove.fromPartial({ id, problem, isInUse });
-  const placed = placedLocations(set);
-  return dropped(set, problem).map((one) =>
-    placed.some((other) => other.id === one.id) ? { ...one, move } : one,
-  );
+  const draft = withoutMoves(view, set, problem);
+  for (const copy of placedLocations(set)) draft.update(copy, { move });
+  return draft.actions;
 }
 
-/** Returns the records without their move. A requested move reports `error` to the operator. */
-export function dropped({ locations }: VolumeSet, error: string): VolumeLocation[] {
-  return locations.map((one) => ({
-    ...withoutMove(one),
-    ...(one.move?.isRequested && { moveError: error }),
-  }));
+/** Returns the writes that end the move of a set. A requested move reports `error` to the operator. */
+export function dropped(view: LocationView, set: VolumeSet, error: string): StoreAction[] {
+  return withoutMoves(view, set, error).actions;
+}
+
+function withoutMoves(view: LocationView, { locations }: VolumeSet, error: string): CopyDraft {
+  const draft = new CopyDraft(view);
+  for (const copy of locations) {
+    // The write has the version that the caller has read.
+    draft.update(copy, { meta: copy.meta, ...(copy.move?.isRequested && { moveError: error }) });
+    draft.endMove(copy);
+  }
+  return draft;
 }
 
 /** Returns the records whose move does not have this problem yet, with the problem. */

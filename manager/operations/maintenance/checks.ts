@@ -16,7 +16,7 @@ import type { Presence } from '../../model/loop/presence.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { dnsWait } from '../../model/routes/dns.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
-import { boundUses } from '../../model/volumes/locations/volume-set.ts';
+import { tyingCopies } from '../../model/volumes/locations/volume-set.ts';
 import { isReplicatedService, rebootEffect } from '../../model/volumes/reboot.ts';
 import type { MemberStatus } from '../../raft/client/consensus.ts';
 import { isReady } from '../../safety/availability.ts';
@@ -150,10 +150,7 @@ function readyCount(view: ReadView, serviceId: string): number {
 
 /** Reports whether a task has an unwritten volume whose move does not advance. */
 function hasStuckVolume(view: ReadView, task: Task): boolean {
-  const { nodeId } = task;
-  return boundUses(task)
-    .flatMap(({ name }) => view.byKey('location', 'volume', name))
-    .some(({ nodeId: from, move }) => from === nodeId && (!move?.toNodeId || move.problem !== ''));
+  return tyingCopies(view, task).some(({ move }) => !move?.toNodeId || move.problem !== '');
 }
 
 function hasBind({ spec }: Task): boolean {

@@ -12,11 +12,8 @@ import type { Storage } from '../../../shared/project/plan/findings.ts';
 import { placeAt } from '../../../shared/project/plan/places.ts';
 import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
-import {
-  perNodeVolumes,
-  slotCount,
-  slotVolumes,
-} from '../../model/volumes/locations/slot-volumes.ts';
+import { copyOf } from '../../model/volumes/locations/bindings.ts';
+import { slotCount, slotData, slotVolumes } from '../../model/volumes/locations/slot-volumes.ts';
 import { hasStarted } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -39,12 +36,8 @@ export function sitesOf(view: ReadView, service: Service, path: string, minSlots
   const slots = new Set([...used, ...Array.from({ length: count }, (_, index) => index + 1)]);
   return [...slots].flatMap((slot) => {
     const source = storageAt(spec, path, slot).name;
-    // The first copy of several replicas outlives their tasks, as after a scale to zero.
-    const isFirstCopy = slot === 1 && perNodeVolumes(service, spec.task).includes(source);
-    const record =
-      isFirstCopy || hasRecord(spec, source, slot)
-        ? view.byKey('location', 'volume', source).find((one) => one.services.includes(spec.name))
-        : undefined;
+    const data = slotData(service, spec.task, slot).find(({ name }) => name === source);
+    const record = data && copyOf(view, service, slot, data);
     const nodeId = record?.nodeId ?? lastStarted(view, service.id, slot)?.nodeId;
     return nodeId ? { slot, nodeId, source, isMoving: record?.move !== undefined } : [];
   });

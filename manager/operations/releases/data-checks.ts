@@ -4,6 +4,7 @@ import type { Mount, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts
 import type { Deployment } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { boundServices } from '../../../shared/model/volume/copy-records.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isSharedMount } from '../../../shared/model/volume/shared-mounts.ts';
 import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
@@ -186,7 +187,7 @@ function belongsToOther(view: ReadView, stack: string, volume: string): boolean 
   const isOther = (spec: ServiceSpec | undefined) =>
     spec?.labels[STACK_LABEL] !== stack && volumesOf(spec).includes(volume);
   // A record still lists the services that were removed.
-  const users = view.byKey('location', 'volume', volume).flatMap(({ services }) => services);
+  const users = view.byKey('location', 'volume', volume).flatMap(boundServices);
   return (
     users.some((name) => !name.startsWith(`${stack}_`)) ||
     [...view.all('service')].some(({ spec }) => isOther(spec))

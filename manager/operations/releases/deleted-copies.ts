@@ -4,6 +4,7 @@ import type {
   RetiredCopy,
   ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CopyState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { transferredData } from '../../model/volumes/locations/identity.ts';
 import { retiredMounts, waitsAt } from '../../safety/retired-data.ts';
@@ -25,8 +26,7 @@ export async function deletedCopies(
   const found = await askNodes(deps, [...new Set(names)], signal);
   if (found.size === 0) return new Set();
   const isFree = (identity: DataIdentity, copy: RetiredCopy) => {
-    const nodeIds = [...copy.nodeIds, ...identity.holders.map(({ nodeId }) => nodeId)];
-    const isDeleted = (source: string) => isMissing(store, found, source, nodeIds);
+    const isDeleted = (source: string) => isMissing(store, found, source, copy.nodeIds);
     return isDeleted(copy.source) && (!hasWaitingWriter(store, copy) || isDeleted(identity.name));
   };
   // Several identities can have the same original, such as those of the slots of a service.
@@ -46,8 +46,8 @@ function isMissing(
 ): boolean {
   if (view.byName('volume', source) !== undefined) return false;
   const recorded = view
-    .byKey('location', 'volume', source)
-    .flatMap((record) => [record, ...record.left, ...record.cleanups])
+    .byKey('location', 'name', source)
+    .filter(({ state }) => state !== CopyState.ABANDONED)
     .map(({ nodeId }) => nodeId);
   // The same path on another host is unrelated, but a volume there can be an even earlier copy.
   const others = [...found].flatMap(([id, states]) =>

@@ -14,6 +14,8 @@ import { VERSION_OF_LABEL } from '../../../shared/labels/names.ts';
 import { followsLoad } from '../../../shared/model/autoscale/labels.ts';
 import { secretNamesOf, withoutVersion } from '../../../shared/model/secret/versions.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
+import { boundServices } from '../../../shared/model/volume/copy-records.ts';
 import type { Facts, Transition } from '../../../shared/project/plan/facts.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { joinedVolumes } from '../../../shared/project/plan/group-copies.ts';
@@ -130,9 +132,11 @@ export function formerVolumesOf(view: ReadView, entries: readonly Entry[]): Form
   const created = new Set(entries.flatMap(({ name, action }) => (action === 'create' ? name : [])));
   if (created.size === 0) return [];
   return [...view.all('location')]
-    .filter(({ nodeId }) => nodeId !== '')
-    .flatMap(({ volume, services }) =>
-      services.filter((name) => created.has(name)).map((service) => ({ service, volume })),
+    .filter(({ nodeId, volume }) => nodeId !== '' && !isHostPath(volume))
+    .flatMap((copy) =>
+      boundServices(copy)
+        .filter((name) => created.has(name))
+        .map((service) => ({ service, volume: copy.volume })),
     );
 }
 

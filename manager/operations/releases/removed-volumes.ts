@@ -7,6 +7,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { usesOfVolume } from '../../../shared/model/volume/service-volumes.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
+import { formerCopies, isSettled } from '../../model/volumes/locations/copies.ts';
 import { deletionActions, lastBackupName } from '../../model/volumes/locations/deletions.ts';
 import { transferredData } from '../../model/volumes/locations/identity.ts';
 import { removeAction } from '../../store/tables.ts';
@@ -38,7 +39,10 @@ export async function removedVolumes(
       lastBackup: lastBackupName(store, volume),
     }))
     .filter(({ records, lastBackup }) => records.length > 0 || lastBackup !== '')
-    .filter(({ records }) => records.every(isSettled))
+    // A record without a node is an operator's choice to start empty.
+    .filter(({ records }) =>
+      records.every((one) => one.nodeId && !one.move && isSettled(store, one)),
+    )
     .filter(({ volume }) => !isInUse(store, volume));
   const states = await storageStates(
     deps,
@@ -72,14 +76,16 @@ export function forgetActions(
     retired.some(({ source }) => source === volume),
   );
   const isLast =
-    volume !== '' &&
+    isVolumeName(volume) &&
     !isRetired &&
     view.countByKey('location', 'volume', volume) === records.length &&
     !isInUse(view, volume);
   const hasBackups = isLast && view.cluster()?.spec?.backupSchedule?.target;
   return [
     ...(hasBackups ? deletionActions(view, volume, nowMs) : []),
-    ...records.map(({ id, meta }) => removeAction('location', id, meta?.version)),
+    ...records
+      .flatMap((one) => [one, ...formerCopies(view, one)])
+      .map(({ id, meta }) => removeAction('location', id, meta?.version)),
   ];
 }
 
@@ -87,9 +93,4 @@ export function forgetActions(
 export function isInUse(view: ReadView, volume: string): boolean {
   const facts = { services: view.all('service'), locations: [] };
   return view.byName('volume', volume) !== undefined || usesOfVolume(facts, volume).length > 0;
-}
-
-/** A record without a node is an operator's choice to start empty. */
-function isSettled({ nodeId, move, cleanups, left }: VolumeLocation): boolean {
-  return nodeId !== '' && move === undefined && cleanups.length + left.length === 0;
 }

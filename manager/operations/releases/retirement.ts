@@ -226,7 +226,7 @@ function transfer(
   const copy = retiredCopy(view, release, { ...carry, from, to }, nowMs);
   const origin = identities.get(from.source);
   const own =
-    identities.get(name) ?? DataIdentity.fromPartial({ name, holders: origin?.holders ?? [] });
+    identities.get(name) ?? DataIdentity.fromPartial({ name, writerIds: origin?.writerIds ?? [] });
   const isSame = (one: RetiredCopy) => one.source === copy.source && one.subpath === copy.subpath;
   const nodeIds = [...new Set([...(own.retired.find(isSame)?.nodeIds ?? []), ...copy.nodeIds])];
   const isMoved = !copy.isShared && isWhole(from);

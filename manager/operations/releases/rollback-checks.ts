@@ -6,6 +6,7 @@ import {
   type ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { isBoundTo } from '../../../shared/model/volume/copy-records.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { replacesTasks } from '../../model/services/spec-change.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
@@ -91,7 +92,7 @@ function sourceProblem(
   const subject = `${source.startsWith('/') ? 'the bind source' : 'volume'} ${source}`;
   const isOwn = isSlotVolume(spec, source);
   const records = isOwn ? view.byKey('location', 'volume', source) : [];
-  const record = records.find(({ services }) => services.includes(spec.name)) ?? records[0];
+  const record = records.find((one) => isBoundTo(one, spec.name)) ?? records[0];
   // The operator has chosen to start without the data.
   if (record?.nodeId === '') return undefined;
   if (record !== undefined && isDown(view.get('node', record.nodeId))) {

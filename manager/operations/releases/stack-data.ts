@@ -7,6 +7,7 @@ import type {
   PendingDeletion,
   Volume,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CopyState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   StackData,
   StackVolume,
@@ -15,6 +16,7 @@ import type {
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
+import { awaitsNode, isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
 import { setAsideName } from '../../../shared/model/volume/volume-name.ts';
 import { shortHash } from '../../../shared/text/short-hash.ts';
 import { writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
@@ -111,7 +113,7 @@ export function dataDeletion(
       const { name, cluster } = volume;
       const identity = identityOf(view, name);
       const records = [
-        ...view.byKey('location', 'volume', name),
+        ...view.byKey('location', 'name', name),
         ...(identity ? [identityRecord(view, identity)] : []),
       ];
       return [
@@ -133,7 +135,8 @@ export function disowned(view: ReadView, stack: string): DataIdentity[] {
       name.startsWith(`${stack}_`) ||
       view.byName('volume', name)?.spec?.labels[STACK_LABEL] === stack;
     const identity =
-      identityOf(view, name) ?? (isCreator ? { name, stack, retired: [], holders: [] } : undefined);
+      identityOf(view, name) ??
+      (isCreator ? { name, stack, retired: [], writerIds: [], oldHolders: [] } : undefined);
     return identity?.stack === stack ? { ...identity, stack: '' } : [];
   });
 }
@@ -146,11 +149,11 @@ function pendingNodes(
   nowMs: number,
 ): PendingDeletion[] {
   const recorded = view
-    .byKey('location', 'volume', name)
-    .flatMap(({ nodeId, copyId, move, cleanups }) => [
+    .byKey('location', 'name', name)
+    .filter((one) => isCurrentCopy(one) || awaitsNode(one))
+    .flatMap(({ nodeId, copyId, move }) => [
       { nodeId, copyId },
       ...(move ? [{ nodeId: move.toNodeId, copyId: move.id }] : []),
-      ...cleanups,
     ]);
   // A task can have created its copy since its node responded.
   const tasks = objectsOf(view, 'service', stack)
@@ -191,8 +194,8 @@ function listed(
   const nodeIds = cluster ? (cluster.replication?.copies ?? ['']) : [];
   const usedBytes = cluster?.replication?.usage?.usedBytes;
   const recorded = view
-    .byKey('location', 'volume', name)
-    .flatMap((one) => [one, ...one.left, ...one.cleanups])
+    .byKey('location', 'name', name)
+    .filter(({ state }) => state !== CopyState.ABANDONED)
     .map(({ nodeId }) => nodeId);
   const unlisted = reports
     .filter(({ report, nodeId }) => report === undefined && recorded.includes(nodeId))

@@ -3,7 +3,7 @@ import type { LogDriver, Node, Task } from '../../../shared/gen/shoal/v1/objects
 import type { Unit } from '../../model/loop/loop.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
-import type { LocationView } from '../../model/volumes/locations/volume-set.ts';
+import type { LocationView } from '../../model/volumes/locations/copies.ts';
 import type { StopCause } from '../../safety/causes.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DirtyCheck } from './dirty.ts';

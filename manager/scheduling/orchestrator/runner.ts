@@ -14,6 +14,7 @@ import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isUnresponsive } from '../../../shared/model/service/readiness.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import { isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import {
   type LeaderDeps,
@@ -29,8 +30,8 @@ import { closedPortsOf } from '../../model/routes/route-readiness.ts';
 import { budgetKeyOf } from '../../model/services/availability-group.ts';
 import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
-import { replicaUsers } from '../../model/volumes/locations/replica-copies.ts';
-import { peersOf, setOfLocation } from '../../model/volumes/locations/volume-set.ts';
+import { peersOf } from '../../model/volumes/locations/bindings.ts';
+import { setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
 import { stateOf } from './draft.ts';
@@ -322,14 +323,16 @@ export class Orchestrator implements LoopBody {
   }
 
   #onLocation({ object, previous, action }: Extract<Change, { table: 'location' }>): void {
-    for (const { serviceId, slot } of object.recalled) this.#dirtySlot(serviceId, slot);
     const isSame =
-      object.nodeId === previous?.nodeId && object.move?.phase === previous.move?.phase;
-    if (isSame && action !== 'remove' && object.services.length === previous.services.length)
-      return;
-    // Replicas leave the set of a copy when its move ends.
-    if (action !== 'create')
-      for (const { id } of replicaUsers(this.#deps.store, object)) this.#dirtyService(id);
+      object.nodeId === previous?.nodeId &&
+      object.move?.phase === previous.move?.phase &&
+      object.copyId === previous.copyId &&
+      sameValue(object.bindings, previous.bindings);
+    if ((isSame && action !== 'remove') || !isCurrentCopy(object)) return;
+    for (const { service, slot } of [...object.bindings, ...(previous?.bindings ?? [])]) {
+      const id = slot > 0 ? this.#deps.store.byName('service', service)?.id : undefined;
+      if (id !== undefined) this.#dirtySlot(id, slot);
+    }
     for (const { service, slot } of setOfLocation(this.#deps.store, object).members) {
       this.#dirtySlot(service.id, slot);
     }

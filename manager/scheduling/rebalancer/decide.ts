@@ -11,7 +11,7 @@ import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { StoredTask } from '../../model/services/replicas.ts';
 import { isSingleNode } from '../../model/volumes/claims.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
-import { boundUses } from '../../model/volumes/locations/volume-set.ts';
+import { tyingCopies } from '../../model/volumes/locations/volume-set.ts';
 import { hasDataBind, hasWrittenData } from '../../model/volumes/task-data.ts';
 import { volumesOfSource } from '../../model/volumes/volumes.ts';
 import { taskInventory } from '../../safety/inventory.ts';
@@ -53,7 +53,8 @@ function hasOnlyShippedFiles(store: ReadView, service: Service): boolean {
     ({ desiredState, nodeId }) => isWanted(desiredState) && nodeId !== '',
   );
   const isFree = (task: Task) =>
-    boundUses(task).length === 0 && !hasWrittenData(service, task, store.get('node', task.nodeId));
+    tyingCopies(store, task).length === 0 &&
+    !hasWrittenData(service, task, store.get('node', task.nodeId));
   return placed.length > 0 && placed.every(isFree);
 }
 
@@ -62,11 +63,11 @@ export function immovableReason(store: ReadView, service: Service): string | und
   const { spec } = service;
   if (spec?.mode?.$case !== 'replicated') return 'only tasks of replicated services can be moved';
   if (hasDataBind(spec.task)) {
-    return 'tasks have a writable bind, whose files would stay behind: make the bind read-only, or drain the node to move tasks without their data';
+    return 'tasks have a writable bind, whose files would stay behind: make the bind read-only';
   }
   const rules = placementOf(spec.labels);
   if (
-    (rules?.volume ?? 'prefer') !== 'ignore' &&
+    rules?.volume !== 'ignore' &&
     hasLocalVolume(spec.task) &&
     !hasOnlyShippedFiles(store, service)
   ) {

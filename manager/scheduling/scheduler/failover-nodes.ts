@@ -2,7 +2,7 @@ import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { clusterMounts, REPLICATED_DRIVER } from '../../../shared/model/volume/cluster-mounts.ts';
 import { isTrusted, peerOf } from '../../../shared/replication/record.ts';
 import { takesNewTasks } from '../../model/nodes/node-state.ts';
-import { peersOf } from '../../model/volumes/locations/volume-set.ts';
+import { peersOf } from '../../model/volumes/locations/bindings.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /**

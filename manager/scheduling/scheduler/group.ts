@@ -6,7 +6,9 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { isBoundTo } from '../../../shared/model/volume/copy-records.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { needsInbound } from '../../model/nodes/outward-only.ts';
 import { availabilityGroupOf, otherMembersOf } from '../../model/services/availability-group.ts';
@@ -16,25 +18,17 @@ import { isActive as isScalingActive, scalingOf } from '../../model/services/sca
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
-import { avoidedNodes } from '../../model/volumes/locations/records.ts';
+import { avoidedNodes, preferredNodeOf } from '../../model/volumes/locations/assignment.ts';
+import { nameOf } from '../../model/volumes/locations/bindings.ts';
 import {
-  idleCopiesFor,
-  recordsCopiesOf,
-  unsettledNodes,
-} from '../../model/volumes/locations/replica-records.ts';
-import {
-  hasPlainVolumes,
-  perNodeVolumes,
+  dataSlotOf,
+  hasDataMounts,
   placementGroupOf,
   runsOnOneNode,
+  slotData,
   slotVolumes,
 } from '../../model/volumes/locations/slot-volumes.ts';
-import {
-  isActive,
-  nameOf,
-  setOfTask,
-  type VolumeSet,
-} from '../../model/volumes/locations/volume-set.ts';
+import { isActive, setOfTask, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
 import { retiredHoldOf } from '../../safety/retired-data.ts';
 import { oneOffHoldOf } from '../../safety/step-writers.ts';
@@ -65,22 +59,22 @@ export function groupOf(
   const separate = separateGroupOf(store, cluster, tasks, service);
   if (service === undefined) {
     // The orchestrator is about to remove these tasks. Without their service, no record would keep them from an old copy.
-    const isOrphan = tasks[0].serviceId !== '' && hasPlainVolumes(tasks[0].spec);
+    const isOrphan = tasks[0].serviceId !== '' && hasDataMounts(tasks[0].spec);
     return isOrphan ? { ...separate, dataHold: other('its service was removed') } : separate;
   }
-  const perNode = recordsCopiesOf(service, tasks[0])
-    ? perNodeVolumes(service, tasks[0].spec)
-    : undefined;
-  const unsettled = () => (perNode ? avoidanceFilters(unsettledNodes(store, perNode)) : []);
-  const group = perNode ? { ...separate, perNode, setFilters: unsettled } : separate;
+  const data = slotData(service, tasks[0].spec, dataSlotOf(tasks[0]));
   const set = setOfTask(store, service, tasks[0]);
+  if (set === undefined && data.length === 0) return separate;
+  const ofNode = data.flatMap(({ name, sharing }) => (sharing === 'one' ? [] : name));
+  const avoided = () => avoidanceFilters(avoidedNodes(store, set, 'start', ofNode));
+  const copyNodeOf = (task: Task) => preferredNodeOf(store, service, task);
+  const group = { ...separate, data, copyNodeOf, setFilters: avoided };
   if (set === undefined) return group;
   const home = homeOfTask(store, set, tasks[0]);
   // The first task of a placement group chooses the node for all of its services.
   const isFirst = home.kind === 'anywhere' && placementGroupOf(service) !== undefined;
   const setFilters = (options: FilterOptions) => [
-    ...avoidanceFilters(avoidedNodes(store, set, 'start')),
-    ...unsettled(),
+    ...avoided(),
     ...(isFirst
       ? wholeSetFilters(set, (task) => ({
           ...separateGroupOf(store, cluster, [task]),
@@ -95,12 +89,15 @@ export function groupOf(
   return { ...group, local: { set, home }, setFilters, ignoresDrain, homeNodeId, stackData };
 }
 
-/** Applies to a single-replica service of a Compose file that has no placement preference. */
+/** Applies to a service of a Compose file that runs on one node and has no placement preference. */
 function stackDataOf(store: ReadView, service: Service, set: VolumeSet): Group['stackData'] {
   const isSingle = (one: Service) =>
-    runsOnOneNode(one.spec) &&
     hasComposeLifecycle(one.spec?.labels) &&
-    availabilityGroupOf(one) === undefined;
+    availabilityGroupOf(one) === undefined &&
+    (runsOnOneNode(one.spec) ||
+      slotData(one, one.spec?.task, 1).some(
+        (data) => data.sharing === 'one' && !data.isOfSlot && !isHostPath(data.name),
+      ));
   const stack = service.spec?.labels[STACK_LABEL];
   const spreads = service.spec?.task?.placement?.spreadOver.length;
   const hasVolumes = set.members.some(({ volumes }) => volumes.length > 0);
@@ -111,7 +108,7 @@ function stackDataOf(store: ReadView, service: Service, set: VolumeSet): Group['
     .flatMap((other) =>
       slotVolumes(other, other.spec?.task, 1)
         .flatMap((volume) => store.byKey('location', 'volume', volume))
-        .filter(({ services }) => services.includes(nameOf(other))),
+        .filter((copy) => isBoundTo(copy, nameOf(other))),
     )
     .flatMap((record) => record.nodeId || [])
     .sort();
@@ -163,7 +160,6 @@ export function separateGroupOf(
         .find(Boolean) ??
       retiredHoldOf(store, tasks),
     deleting: deletingNodesOf(store, tasks),
-    idleCopies: service && idleCopiesFor(store, service, tasks),
     heldAtVolume: new Set(tasks.filter((task) => isHeld(store, task)).map(({ id }) => id)),
     relievedNodeIds: relievedNodes(store, tasks),
     outgoing: outgoing && countByNode(outgoing),

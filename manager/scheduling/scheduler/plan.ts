@@ -4,6 +4,7 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import type { PlacementRules } from '../../model/services/placement-labels.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
+import type { SlotData } from '../../model/volumes/locations/slot-volumes.ts';
 import type { VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import type { Home } from '../../safety/home.ts';
 import type { Transfer } from '../../safety/transfers.ts';
@@ -57,10 +58,10 @@ export type Group = Readonly<{
   transfers?: readonly Pick<Transfer, 'covers' | 'holdReason'>[] | undefined;
   /** Set if all tasks would use outdated data, or that of a server in a one-off task. */
   dataHold?: Reason | undefined;
-  /** The volumes of which the tasks use their node's copy. Set only if the managers record these copies. */
-  perNode?: readonly string[] | undefined;
-  /** For the tasks that do not return to the last node of their slot, the node with their copy, by task id. */
-  idleCopies?: ReadonlyMap<string, string> | undefined;
+  /** The local volumes and host paths of the tasks' slot. */
+  data?: readonly SlotData[] | undefined;
+  /** Returns the node of a copy that a task prefers, if no copy ties it to a node. */
+  copyNodeOf?: (task: Task) => string | undefined;
   /** Returns the nodes under disk pressure on which tasks can restart if no other node accepts them, by task id. */
   restartNodes?: (waiting: readonly Task[]) => ReadonlyMap<string, string>;
   /** The cluster volumes and their claims. Set only if the tasks mount a cluster volume. */
@@ -98,11 +99,6 @@ export type Decision =
 export function plan(cluster: ClusterView, groups: readonly Group[]): Decision[] {
   const planner = new Planner(cluster);
   return groups.flatMap((group) => planner.place(group));
-}
-
-/** Returns the node that has the local volumes of a task, if no record binds the task to a node. */
-export function copyNodeOf({ idleCopies }: Group, task: Task): string | undefined {
-  return idleCopies?.get(task.id) ?? task.volumeNodeId;
 }
 
 export function groupKey(task: Task): string {
@@ -397,10 +393,10 @@ export class Planner {
     decisions: Decision[],
   ): readonly Task[] {
     const cluster = this.#cluster;
-    const rule = group.rules?.volume ?? 'prefer';
+    const rule = group.rules?.volume;
     if (rule === 'ignore') return group.tasks;
     return group.tasks.filter((task) => {
-      const nodeId = copyNodeOf(group, task);
+      const nodeId = group.copyNodeOf?.(task) ?? task.volumeNodeId;
       if (nodeId === undefined) return true;
       const node = cluster.node(nodeId);
       const seen = node && { node, usage: cluster.usage(node.id) };

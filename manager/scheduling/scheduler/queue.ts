@@ -1,5 +1,6 @@
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hasVolumeTemplates } from '../../model/volumes/locations/slot-volumes.ts';
+import { hasCacheVolumes } from '../../../shared/model/volume/classify.ts';
+import { hasDataMounts } from '../../model/volumes/locations/slot-volumes.ts';
 import { groupKey } from './plan.ts';
 
 /** A group of pending tasks that the scheduler treats as equivalent. */
@@ -74,7 +75,8 @@ export function queueKey(task: Task): string {
   // Tasks that wait for different cluster volumes are not equivalent.
   if (task.volumes !== undefined)
     key += `/${task.volumes.previous.map(({ volumeId }) => volumeId)}`;
-  if (hasVolumeTemplates(task.spec)) key += `/slot ${task.slot}`;
+  // Each slot has its own bindings.
+  if (hasDataMounts(task.spec) && !hasCacheVolumes(task.serviceLabels)) key += `/slot ${task.slot}`;
   if (task.jobIteration === undefined) return key;
   // Updating a scheduled job keeps its spec version, so tasks of one run can differ in the fields that the filters
   // read.

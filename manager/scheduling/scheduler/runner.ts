@@ -1,5 +1,6 @@
 import { type Node, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { errorFields } from '../../../shared/reasons/write.ts';
 import {
   type LeaderDeps,
@@ -9,8 +10,8 @@ import {
   type Unit,
 } from '../../model/loop/loop.ts';
 import { TaskScan } from '../../model/loop/task-scan.ts';
-import { locationActions, recordAssignment } from '../../model/volumes/locations/records.ts';
-import { recordReplicas } from '../../model/volumes/locations/replica-records.ts';
+import { recordAssignment } from '../../model/volumes/locations/assignment.ts';
+import { CopyDraft } from '../../model/volumes/locations/records.ts';
 import { taskStatusAction, updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import type { Account, AccountSource } from './account.ts';
@@ -19,7 +20,7 @@ import { groupOf } from './group.ts';
 import { isPending, Mirror } from './mirror.ts';
 import { StoreOccupancy } from './occupancy.ts';
 import { inPlacementOrder } from './order.ts';
-import { copyNodeOf, type Decision, type Group, Planner } from './plan.ts';
+import { type Decision, type Group, Planner } from './plan.ts';
 import { type Expected, preempt, type Victim, victimsOfOverbooking } from './preempt.ts';
 import { Queue, type WaitingGroup } from './queue.ts';
 import type { Refusal } from './refusal.ts';
@@ -45,12 +46,13 @@ const RETRY_MS = 50;
 const STATUS_REFRESH_MS = 1000;
 const RECHECK_PRESENCE_MS = 1_000;
 const FORGET_FAILURES_MS = 60_000;
-/** Maximum number of a group's tasks that one transaction assigns together with the records of their copies. */
+/** Maximum number of tasks that one round assigns together with the records of their copies. */
 const ROUND_COPIES = 50;
 
-type Assignment = Extract<Decision, { kind: 'assign' }>;
-/** Assignments that one transaction writes. `group` is set if they have records of local volumes. */
-type Batch = Readonly<{ group: Group | undefined; placed: [Assignment, ...Assignment[]] }>;
+/** `group` is set if the task has data or a placement group. */
+type Assignment = Extract<Decision, { kind: 'assign' }> & Readonly<{ group: Group | undefined }>;
+/** Assignments that one transaction writes. */
+type Batch = [Assignment, ...Assignment[]];
 
 export type SchedulerDeps = LeaderDeps & Readonly<{ account?: Account }>;
 
@@ -154,16 +156,15 @@ class Scheduler implements LoopBody, AccountSource {
     this.#forget(nowMs);
     const retryInMs = this.#retryRefused(clock.monotonicMs());
     const { taken, decisions, more } = this.#placeBatch();
-    const batches = batchesOf(taken.keys(), decisions);
     const units: Unit[] = [];
     const assigned = new Set<string>();
     const refused = new Map<WaitingGroup, Refusal>();
     const waiting = new Map<Group, Task[]>();
     const withVolumes: VolumeAssignment[] = [];
-    for (const { group, placed } of batches) {
-      for (const { task } of placed) assigned.add(task.id);
-      const actions = this.#assignments(group, placed, nowMs);
-      const [{ task, nodeId }] = placed;
+    for (const batch of batchesOf(taken.keys(), decisions)) {
+      for (const { task } of batch) assigned.add(task.id);
+      const actions = this.#assignments(batch, nowMs);
+      const [{ task, nodeId }] = batch;
       const volumeIds = task.volumes?.attachments.map(({ volumeId }) => volumeId) ?? [];
       if (volumeIds.length === 0) units.push(actions);
       else withVolumes.push({ actions, nodeId, volumeIds });
@@ -194,27 +195,16 @@ class Scheduler implements LoopBody, AccountSource {
     return { units, wakeInMs: wakeInMs === Infinity ? undefined : wakeInMs };
   }
 
-  #assignments(group: Group | undefined, placed: Batch['placed'], nowMs: number): Unit {
+  #assignments(batch: Batch, nowMs: number): Unit {
     const { store } = this.#deps;
-    const [first] = placed;
-    const set = group?.local?.set;
-    const bound = set && recordAssignment(store, set, first.task, first.nodeId);
-    const tasks = bound ? [{ ...first, task: bound.task }] : placed;
-    const service = group?.perNode && store.get('service', group.serviceId);
-    const recorded =
-      service &&
-      recordReplicas(
-        store,
-        service,
-        tasks.map((one) => ({ ...one, wantedNodeId: copyNodeOf(group, one.task) })),
-        bound?.locations ?? [],
-      );
-    return [
-      ...locationActions((recorded ?? bound)?.locations ?? []),
-      ...tasks.map(({ task, nodeId }, at) =>
-        assignment(recorded?.tasks[at] ?? task, nodeId, nowMs),
-      ),
-    ];
+    const draft = new CopyDraft(store);
+    const tasks = batch.map(({ task, nodeId, group }) => {
+      const service = group && store.get('service', task.serviceId);
+      const set = group?.local?.set;
+      const bound = service ? recordAssignment(store, draft, { service, task, nodeId, set }) : task;
+      return assignment(bound, nodeId, nowMs);
+    });
+    return [...draft.actions, ...tasks];
   }
 
   /** Stops tasks on overcommitted nodes, and preempts tasks for those of higher priority. */
@@ -302,7 +292,8 @@ class Scheduler implements LoopBody, AccountSource {
     );
     const upcoming = new UpcomingTasks(this.#deps.store, mirror, planner);
     const evaluationsBefore = planner.evaluations;
-    const assignedSets = new Set<string>();
+    const assignedSets = new Map<string, string>();
+    let bindings = 0;
     let placements = 0;
     let more = false;
     try {
@@ -315,12 +306,11 @@ class Scheduler implements LoopBody, AccountSource {
         const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
         if (first === undefined) continue;
         const whole = this.#groupOf([first, ...others]);
-        // An assignment changes the records of its volume set, so a round assigns only one task of each set.
         const keys = setKeys(whole);
-        const limit = roundLimitOf(whole);
-        const group =
-          whole.tasks.length > limit ? { ...whole, tasks: whole.tasks.slice(0, limit) } : whole;
-        if (keys.some((key) => assignedSets.has(key))) {
+        const owner = ownerOf(whole);
+        const group = keys.length > 0 && others.length > 0 ? { ...whole, tasks: [first] } : whole;
+        const isTaken = (key: string) => (assignedSets.get(key) ?? owner) !== owner;
+        if (keys.some(isTaken) || (keys.length > 0 && bindings >= ROUND_COPIES)) {
           more = true;
           continue;
         }
@@ -329,7 +319,8 @@ class Scheduler implements LoopBody, AccountSource {
           decisions.push(decision);
           if (decision.kind !== 'assign') continue;
           placements += 1;
-          for (const key of keys) assignedSets.add(key);
+          bindings += Number(keys.length > 0);
+          for (const key of keys) assignedSets.set(key, owner);
           more ||= group !== whole;
         }
         if (whole.tasks.length < waiting.tasks.size) return { taken, decisions, more: true };
@@ -384,35 +375,42 @@ class Scheduler implements LoopBody, AccountSource {
   }
 }
 
-/** Returns one batch for each assigned task. Tasks that write the same records of copies are in one batch. */
+/** Returns one batch for each assigned task. Tasks that can write the same records of copies are in one batch. */
 function batchesOf(groups: Iterable<Group>, decisions: readonly Decision[]): Batch[] {
   const groupOfTask = new Map<string, Group>();
   for (const group of groups)
-    if (group.local || group.perNode) for (const { id } of group.tasks) groupOfTask.set(id, group);
-  const batches = new Map<Group | string, Batch>();
+    if (group.local || group.data) for (const { id } of group.tasks) groupOfTask.set(id, group);
+  const batches = new Map<string, Batch>();
   for (const decision of decisions) {
     if (decision.kind !== 'assign') continue;
     const group = groupOfTask.get(decision.task.id);
-    const key = group?.perNode ? group : decision.task.id;
+    const key = group ? ownerOf(group) : decision.task.id;
     const batch = batches.get(key);
-    if (batch === undefined) batches.set(key, { group, placed: [decision] });
-    else batch.placed.push(decision);
+    if (batch === undefined) batches.set(key, [{ ...decision, group }]);
+    else batch.push({ ...decision, group });
   }
   return [...batches.values()];
 }
 
-/** Returns how many tasks of a group one round can assign. A transaction can write a record or a claim only once. */
-function roundLimitOf({ local, perNode, storage }: Group): number {
-  if (local !== undefined || (perNode && storage)) return 1;
-  return perNode ? ROUND_COPIES : Number.POSITIVE_INFINITY;
+/**
+ * Returns a key that is equal for the groups whose assignments can share records in one round. These are the replicas of a
+ * service that choose their nodes independently. Any other assignment can decide where the next task of its set runs.
+ */
+function ownerOf({ serviceId, tasks, data = [], local, storage }: Group): string {
+  const isIndependent =
+    storage === undefined &&
+    data.every(({ sharing, isOfSlot }) => sharing !== 'one' || isOfSlot) &&
+    (local?.set.members ?? []).every(({ service }) => service.id === serviceId);
+  return isIndependent && data.length > 0 && !tasks.some(isPreStart)
+    ? serviceId
+    : (tasks[0]?.id ?? '');
 }
 
-/** Returns the slots and volume names that an assignment of the group affects. */
-function setKeys({ local, perNode = [] }: Group): string[] {
-  const members = local?.set.members ?? [];
-  return members
+/** Returns the slots and the names of the data that an assignment of the group affects. */
+function setKeys({ local, data = [] }: Group): string[] {
+  return (local?.set.members ?? [])
     .flatMap(({ service, slot, volumes }) => [`${service.id}/${slot}`, ...volumes])
-    .concat(perNode);
+    .concat(data.map(({ name }) => name));
 }
 
 function assignment(task: Task, nodeId: string, nowMs: number): StoreAction {

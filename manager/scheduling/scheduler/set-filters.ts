@@ -1,11 +1,11 @@
 import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
+import { nameOf } from '../../model/volumes/locations/bindings.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import {
   activeTasks,
   type Member,
-  nameOf,
   type VolumeSet,
 } from '../../model/volumes/locations/volume-set.ts';
 import { type Filter, unmet } from './filter.ts';

@@ -86,8 +86,10 @@ export class UpcomingTasks {
 }
 
 /** Reports whether a task of the group has a node or data. An upcoming task must not separate it from either. */
-function followsData({ tasks, local, idleCopies }: Group, { sizes }: Mirror): boolean {
-  const hasCopies = Boolean(local?.set.locations.length || idleCopies?.size);
+function followsData({ tasks, local, copyNodeOf }: Group, { sizes }: Mirror): boolean {
+  const hasCopies = Boolean(
+    local?.set.locations.length || tasks.some((task) => copyNodeOf?.(task)),
+  );
   return hasCopies || tasks.some((task) => difficultyOf(task, sizes).constraint === ONE_NODE);
 }
 

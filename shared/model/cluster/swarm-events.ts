@@ -2,6 +2,7 @@ import type { WatchEvent } from '../../gen/shoal/v1/control.ts';
 import {
   type Autoscaling,
   type Cluster,
+  CopyStart,
   type Node,
   NodeRole,
   type Service,
@@ -152,10 +153,10 @@ function volumeEvent({ action, previous }: WatchEvent, volume: Volume): SwarmEve
 /** Returns an event if the current copy of a local volume is now on another node. Docker has no such events. */
 export function locationEvent(
   before: VolumeLocation | undefined,
-  { volume: name, nodeId, nodeName, left, isArriving }: VolumeLocation,
+  { volume: name, nodeId, nodeName, start, isArriving }: VolumeLocation,
 ): SwarmEvent | undefined {
   if (before === undefined || before.nodeId === nodeId || before.nodeId === '') return undefined;
-  const isLeft = left.some((one) => one.nodeId === before.nodeId);
+  const isLeft = start === CopyStart.REUSE && !isArriving;
   const action = isLeft || nodeId === '' ? 'start-empty' : isArriving ? 'move' : 'use';
   const attributes = { name, 'node.old': before.nodeName, 'node.new': nodeName };
   const message = isLeft && { message: leftDataText(name, before.nodeName) };

@@ -1,7 +1,7 @@
 // Decides whether a mount or a host path can hold data. Every rule about data uses this file.
 
 import { PLACE_VOLUME_LABEL } from '../../labels/names.ts';
-import { isWithin } from './bind-paths.ts';
+import { isWithin, normalizedPath } from './bind-paths.ts';
 import { isClusterMount } from './cluster-mounts.ts';
 import { isAnonymousVolumeName } from './derived-volumes.ts';
 
@@ -110,12 +110,7 @@ const REMOTE_TYPE = /^(fuse\.)?(nfs|cifs|smb|ceph|glusterfs)/;
 export const isRemoteFileSystem = (type: string): boolean => REMOTE_TYPE.test(type);
 
 function ruleOf(given: string): PathRule | undefined {
-  const parts: string[] = [];
-  for (const part of given.split('/')) {
-    if (part === '..') parts.pop();
-    else if (part !== '' && part !== '.') parts.push(part);
-  }
-  const path = `/${parts.join('/')}`;
+  const path = normalizedPath(given);
   return PATH_RULES.find(
     ({ paths, trees, pattern }) =>
       paths?.includes(path) || trees?.some((tree) => isWithin(tree, path)) || pattern?.test(path),
@@ -158,6 +153,29 @@ export function storageOf({
 export const hasCacheVolumes = (labels: StringMap = {}): boolean =>
   labels[PLACE_VOLUME_LABEL]?.trim() === 'ignore';
 
+/**
+ * Reports whether a path in a container is for temporary files, sockets, packages, caches or logs, so that a task does not
+ * wait for a mount there. A database can keep its journal in a directory with such a name, so only the system's own count for it.
+ */
+export function isScratchTarget(given: string, isDatabase = false): boolean {
+  const target = normalizedPath(given);
+  if (TEMPORARY_TARGETS.includes(target) || isOneOf(GENERATED_DIRECTORIES, target)) return true;
+  if (['/run', '/var/run', '/var/lock'].some((tree) => isWithin(tree, target))) return true;
+  if (/\.sock(et)?$/.test(target)) return true;
+  if (isDatabase) return false;
+  const isInTree = ['/var/log', '/var/cache'].some((tree) => isWithin(tree, target));
+  // A directory such as `uploads/tmp` has the files of users.
+  return (
+    isInTree ||
+    (isOneOf(SCRATCH_DIRECTORIES, target) && !/\/(uploads?|media|data|files)\//.test(target))
+  );
+}
+
+/** Reports whether a path is one of the absolute `directories`, or ends in one of the others. */
+function isOneOf(directories: readonly string[], path: string): boolean {
+  return directories.some((one) => (one.startsWith('/') ? path === one : path.endsWith(`/${one}`)));
+}
+
 /** Classifies what a container can write through a mount. `labels` are those of its service. */
 export function classifyMount(mount: MountFields, labels?: StringMap): DataClass {
   const { kind, name } = storageOf(mount);
@@ -165,10 +183,7 @@ export function classifyMount(mount: MountFields, labels?: StringMap): DataClass
   if (kind === 'path') return classifyHostPath(name);
   if (kind !== 'volume' && kind !== 'anonymous') return 'data';
   const target = mount.target.replace(/\/+$/, '');
-  const isGenerated = GENERATED_DIRECTORIES.some((one) =>
-    one.startsWith('/') ? target === one : target.endsWith(`/${one}`),
-  );
-  if (isGenerated || hasCacheVolumes(labels)) return 'disposable';
+  if (isOneOf(GENERATED_DIRECTORIES, target) || hasCacheVolumes(labels)) return 'disposable';
   if (kind === 'volume' && !isAnonymousVolumeName(name)) return 'data';
   return TEMPORARY_TARGETS.includes(target) ? 'disposable' : 'unknown';
 }

@@ -7,16 +7,12 @@ import type {
   VolumeLocation,
 } from '../../gen/shoal/v1/objects.ts';
 import { asObject, parseJson } from '../../json/fields.ts';
-import {
-  BINDS_LABEL,
-  IMAGE_VOLUME_LABEL,
-  PLACE_VOLUME_LABEL,
-  STACK_LABEL,
-} from '../../labels/names.ts';
+import { BINDS_LABEL, IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { meetsConstraints, parseConstraints } from '../service/constraint.ts';
 import { replicasOf } from '../service/replicas.ts';
+import { hasCacheVolumes } from './classify.ts';
 import { isClusterMount } from './cluster-mounts.ts';
-import { sharesOneCopy } from './copies.ts';
+import { isBoundTo, isCurrentCopy } from './copy-records.ts';
 import { bindVolumeName, isAnonymousVolumeName, isBindVolumeName } from './derived-volumes.ts';
 import { expandedName } from './expanded-name.ts';
 
@@ -49,24 +45,22 @@ export function usesOfVolume(
 ): VolumeUse[] {
   const uses: VolumeUse[] = [];
   const all = [...services];
-  const ofVolume = locations.filter((one) => one.volume === volume);
+  const ofVolume = locations.filter((one) => one.volume === volume && isCurrentCopy(one));
   const isOrphaned = (record: VolumeLocation) =>
-    record.nodeId !== '' && !all.some(({ spec }) => record.services.includes(spec?.name ?? ''));
+    record.nodeId !== '' && !all.some(({ spec }) => isBoundTo(record, spec?.name ?? ''));
   for (const service of all) {
     const { spec } = service;
     const mount = spec?.task?.container?.mounts.find((one) =>
       mountsVolume(service, one, volume, node),
     );
     if (spec === undefined || mount === undefined) continue;
-    const own = ofVolume.filter((one) =>
-      [...one.services, ...one.replicaServices].includes(spec.name),
-    );
+    const own = ofVolume.filter((one) => isBoundTo(one, spec.name));
     // A renamed service takes over the only record of a removed one when its first task is scheduled.
     const inherits =
       own.length === 0 &&
       ofVolume.length === 1 &&
       replicasOf(spec) === 1 &&
-      spec.labels[PLACE_VOLUME_LABEL] === 'follow';
+      !hasCacheVolumes(spec.labels);
     const records = inherits ? ofVolume.filter(isOrphaned) : own;
     if (node === undefined || usesCopyOn(node, spec, records))
       uses.push(useOf(spec, mount, volume));
@@ -112,13 +106,7 @@ export function sourceOnNode(source: string, node: Node | undefined, isGlobal: b
 function usesCopyOn(node: Node, spec: ServiceSpec, records: readonly VolumeLocation[]): boolean {
   if (records.some(({ nodeId, move }) => nodeId === node.id || move?.toNodeId === node.id))
     return true;
-  // Until all managers record each copy, the replicas of a service that was scaled up use the copy of any node.
-  const isShared =
-    !sharesOneCopy(spec.labels) &&
-    !records.some(({ replicaServices }) => replicaServices.includes(spec.name)) &&
-    (replicasOf(spec) ?? 1) > 1 &&
-    records.every(({ volume }) => spec.task?.container?.mounts.some((m) => m.source === volume));
-  if (records.length > 0 && !isShared) return false;
+  if (records.length > 0 && !hasCacheVolumes(spec.labels)) return false;
   return meetsConstraints(parseConstraints(spec.task?.placement?.constraints ?? []), node);
 }
 

@@ -1,6 +1,7 @@
 import type { VolumeLocationJson } from '../../../../shared/docker/api/volume-location.ts';
 import type { LocationStatus } from '../../../../shared/gen/shoal/v1/locations.ts';
-import { MovePhase, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CopyState, MovePhase, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { leftCopiesAmong } from '../../../../shared/model/volume/copy-records.ts';
 import { reasonField } from '../../../../shared/reasons/encoding.ts';
 import { moveReason } from '../../../../shared/reasons/read.ts';
 
@@ -23,7 +24,7 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
     ...(status.isPerNode && { PerNode: true }),
     Policy: status.policy,
     Waiting: status.waiting,
-    LeftOn: location.left.map(({ nodeName }) => nodeName),
+    LeftOn: leftCopiesAmong(status.formerCopies, location).map(({ nodeName }) => nodeName),
     ...(status.formerVolumes.length > 0 && { FormerVolumes: status.formerVolumes }),
     ...(status.lastBackup && { LastBackup: status.lastBackup }),
     ...(status.isLeaving && {
@@ -38,8 +39,8 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
       },
     }),
     MoveError: location.moveError,
-    PendingCleanups: location.cleanups
-      .filter(({ kind }) => kind !== 'check')
+    PendingCleanups: status.formerCopies
+      .filter(({ state }) => state === CopyState.OUTDATED || state === CopyState.STAGED)
       .map(({ nodeId }) => nodeId),
   };
 }

@@ -132,8 +132,7 @@ function isInScope(view: ReadView, caller: Caller, { type, id, name }: Subject):
       return servicesOfHost(view, id).some(reads);
     case 'volume': {
       const labels = view.get('volume', id)?.spec?.labels ?? {};
-      const { services = [], replicaServices = [] } = view.get('location', id) ?? {};
-      const users = [...services, ...replicaServices];
+      const users = (view.get('location', id)?.bindings ?? []).map(({ service }) => service);
       return (
         can(caller, 'read', { kind: 'volume', name, labels }) ||
         users.some((user) => reads(view.byName('service', user)))

@@ -22,6 +22,7 @@ import { killsText, recentKills } from '../../../model/services/killed-tasks.ts'
 import { isRebalancingOff } from '../../../model/services/rebalance-labels.ts';
 import { claimId, claimObstacle } from '../../../model/volumes/claims.ts';
 import { moveText } from '../../../model/volumes/locations/placed.ts';
+import { hasDataMounts } from '../../../model/volumes/locations/slot-volumes.ts';
 import { setOfTask } from '../../../model/volumes/locations/volume-set.ts';
 import { describeFallback } from '../../../safety/working-version.ts';
 import { stateOf } from '../../../scheduling/orchestrator/draft.ts';
@@ -156,7 +157,7 @@ function explainTasks(
     const portProblem = portProblemOf(task);
     if (portProblem !== undefined) return portProblem;
     // Tasks with the same spec version on the same node have the same explanation.
-    const key = `${task.specVersion}/${task.nodeId}/${task.volumes || task.volumeNodeId ? task.id : ''}`;
+    const key = `${task.specVersion}/${task.nodeId}/${task.volumes || task.volumeNodeId || hasDataMounts(task.spec) ? task.id : ''}`;
     const reason = known.get(key);
     if (reason !== undefined || evaluationsLeft <= 0) return reason ?? '';
     evaluationsLeft -= 3 * cluster.nodeCount;

@@ -22,7 +22,7 @@ import { reasonText } from '../../../../shared/reasons/text.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
-import { nameOf } from '../../../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../../../model/volumes/locations/bindings.ts';
 import { requestStart } from '../../../safety/start.ts';
 import { secondServerOf } from '../../../safety/step-writers.ts';
 import { stepObstacle } from '../../../safety/steps.ts';

@@ -15,6 +15,7 @@ import { isTrusted } from '../../../../shared/replication/record.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { isReplicated } from '../../../model/volumes/claims.ts';
+import { leftCopies } from '../../../model/volumes/locations/copies.ts';
 import { runsOnOneNode } from '../../../model/volumes/locations/slot-volumes.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
 import {
@@ -80,9 +81,10 @@ function toReplicated(view: ReadView, { content, location, random }: Request): R
   // The size can also follow from the content, which the leader measures later.
   const sized = { ...spec, requiredBytes: sizeBytes || 1 };
   checkVolumeSpec(sized);
-  if (location?.left.length)
+  const [left] = location ? leftCopies(view, location) : [];
+  if (left !== undefined)
     throw precondition(
-      `${location.left[0]?.nodeName} has earlier data of volume ${name}: first choose a copy with "shoal volume use ${name} NODE"`,
+      `${left.nodeName} has earlier data of volume ${name}: first choose a copy with "shoal volume use ${name} NODE"`,
     );
   const home = view.get('node', location?.nodeId ?? '');
   if (location?.nodeId && isDown(home))

@@ -25,7 +25,8 @@ import { displayName, find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown, meets } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
-import { nameOf, setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../../../model/volumes/locations/bindings.ts';
+import { setOfLocation } from '../../../model/volumes/locations/volume-set.ts';
 import {
   failedReplacement,
   openReplacements,

@@ -4,18 +4,14 @@ import type {
   LocationStatus,
 } from '../../../../shared/gen/shoal/v1/locations.ts';
 import {
-  CopyStart,
   type DataIdentity,
   LocationMove,
   type Node,
-  type Service,
-  type Task,
-  TaskState,
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
+import { isHostPath, normalizedPath } from '../../../../shared/model/volume/bind-paths.ts';
+import { isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { formerVolumes } from '../../../../shared/volumes/retired-copies.ts';
 import { invalid, precondition } from '../../../model/errors.ts';
@@ -25,22 +21,21 @@ import { isDown } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { lastBackupOf } from '../../../model/volumes/last-backups.ts';
+import {
+  isLoose,
+  nameOf,
+  policyOf,
+  replicaUsers,
+} from '../../../model/volumes/locations/bindings.ts';
+import { currentCopies, formerCopies } from '../../../model/volumes/locations/copies.ts';
 import { deletingNodes, deletingText } from '../../../model/volumes/locations/deletions.ts';
 import { identityOf, identityRecord } from '../../../model/volumes/locations/identity.ts';
 import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
-import { placedLocations } from '../../../model/volumes/locations/placed.ts';
-import {
-  locationActions,
-  relocated,
-  withAbandoned,
-  withoutMove,
-} from '../../../model/volumes/locations/records.ts';
-import { replicaUsers } from '../../../model/volumes/locations/replica-copies.ts';
+import { hostPathsOf, placedLocations } from '../../../model/volumes/locations/placed.ts';
+import { CopyDraft, locationActions } from '../../../model/volumes/locations/records.ts';
 import {
   activeTasks,
-  nameOf,
-  newLocation,
-  policyOf,
+  isActive,
   setOfLocation,
   type VolumeSet,
 } from '../../../model/volumes/locations/volume-set.ts';
@@ -48,16 +43,9 @@ import { replacementObstacle } from '../../../model/volumes/replacements.ts';
 import { grantStop } from '../../../safety/grant.ts';
 import { lossReason } from '../../../safety/home.ts';
 import { mountsSource, reinstated } from '../../../safety/retired-data.ts';
-import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
-import {
-  adoptedCopy,
-  chosenCopy,
-  setForMove,
-  spreadUsers,
-  withoutLostCopies,
-} from './replica-choice.ts';
+import { selectedCopy, useCopy, useNoCopy, useRestoredCopy } from './copy-choice.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -67,7 +55,8 @@ export function listVolumeLocations(
 ): LocationStatus[] {
   const found = volume === '' ? view.all('location') : view.byKey('location', 'volume', volume);
   return [...found]
-    .filter(({ identity, deletion }) => withIdentities || (identity ?? deletion) === undefined)
+    .filter((one) => (one.volume === '' ? withIdentities : isCurrentCopy(one)))
+    .filter((one) => volume !== '' || !isHostPath(one.volume))
     .filter((location) => nodeId === '' || location.nodeId === nodeId)
     .sort((a, b) => (a.id < b.id ? -1 : 1))
     .map((location) => statusOf(view, location));
@@ -86,17 +75,11 @@ export async function changeVolumeLocation(
     const returned = isChoice ? reinstated(store, request.volume) : [];
     checkNoReturn(store, returned);
     const identities = returned.map((one) => identityRecord(store, one));
-    const isRetired = identities.length > 0;
-    const { locations: changed, others = [] }: Changes =
-      isRetired && isHostPath(request.volume)
-        ? { locations: [] }
-        : changesOf(store, request, newId(random), isRetired);
-    const locations = changed.map((one) =>
-      withAbandoned(one, givenUp(store.get('location', one.id), one), clock.now()),
-    );
-    ids = locations.map(({ id }) => id);
-    const records = locationActions([...locations, ...identities]);
-    if (records.length > 0) await deps.writer.write([...records, ...others], signal);
+    const draft = new CopyDraft(store, clock.now());
+    const changed = changesOf(store, draft, request, newId(random), identities.length > 0);
+    ids = changed.map(({ id }) => id);
+    const actions = [...draft.actions, ...locationActions(identities)];
+    if (actions.length > 0) await deps.writer.write(actions, signal);
   });
   return ids.flatMap((id) => store.get('location', id) ?? []).map((one) => statusOf(store, one));
 }
@@ -119,92 +102,75 @@ function checkNoReturn(view: ReadView, identities: readonly DataIdentity[]): voi
   }
 }
 
-/** Returns the nodes whose data was current or listed as left before a change, and is neither afterwards. */
-function givenUp(before: VolumeLocation | undefined, after: VolumeLocation): string[] {
-  const nodesOf = (one: VolumeLocation | undefined) =>
-    one ? [one.nodeId, ...one.left.map(({ nodeId }) => nodeId)] : [];
-  return nodesOf(before).filter((id) => !nodesOf(after).includes(id));
-}
-
-type Changes = Readonly<{ locations: readonly VolumeLocation[]; others?: readonly StoreAction[] }>;
-
+/** Writes the changes of a request to `draft`, and returns the records to report. */
 function changesOf(
   view: ReadView,
+  draft: CopyDraft,
   request: ChangeVolumeLocationRequest,
   id: string,
   isRetired: boolean,
-): Changes {
-  const { action, volume } = request;
-  if (volume === '') throw invalid('a volume name is required');
-  if (isHostPath(volume)) throw precondition(`the host path ${volume} is not a retired copy`);
-  const spread = ['use', 'restored', 'empty'].includes(action) ? spreadUsers(view, volume) : [];
-  if (spread.length > 0 && !(isRetired && action === 'empty'))
-    return replicaChanges(view, request, spread, id);
-  const location = chosen(view, request);
-  const affected = location ? setOfLocation(view, location).locations : [request];
+): VolumeLocation[] {
+  const { action, fromNode } = request;
+  if (request.volume === '') throw invalid('a volume name is required');
+  const volume = isHostPath(request.volume) ? normalizedPath(request.volume) : request.volume;
+  const copies = currentCopies(view, volume);
+  if (isHostPath(volume) && copies.length === 0) {
+    if (isRetired) return [];
+    throw precondition(`no service has written to the host path ${volume}`);
+  }
+  const affected = [{ volume }, ...copies.flatMap((one) => setOfLocation(view, one).locations)];
   const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);
   if (obstacle !== undefined) throw precondition(`${obstacle}: wait until that has ended`);
-  if (action === 'use' || action === 'restored') {
-    const node = usableNode(view, request);
-    const stored = location ?? newLocation(view, { volume, service: '', nodeId: '' });
-    const set = setOfLocation(view, stored);
-    const isInUse =
-      !isDown(view.get('node', stored.nodeId)) &&
-      activeTasks(set).some(({ nodeId }) => nodeId === stored.nodeId);
-    return action === 'restored' && isInUse ? { locations: [] } : used(view, set, stored, node, id);
-  }
-  if (location === undefined && isRetired) return { locations: [] };
+  const choice = { volume, fromNode, copyId: id };
+  if (action === 'use') return [useCopy(view, draft, choice, usableNode(view, request))];
+  if (action === 'restored')
+    return [useRestoredCopy(view, draft, choice, usableNode(view, request)) ?? []].flat();
+  if (action === 'empty') return useNoCopy(view, draft, choice, isRetired);
+  if (action !== 'move' && action !== 'cancel')
+    throw invalid(`unknown action ${JSON.stringify(action)}`);
+  const location = selectedCopy(view, choice);
   if (location === undefined) throw precondition(`no service has used a local volume ${volume}`);
-  const set = setOfLocation(view, location);
-  switch (action) {
-    case 'empty': {
-      if (!isRetired && location.nodeId !== '' && !isDown(view.get('node', location.nodeId))) {
-        throw precondition(
-          `volume ${volume} is on ${location.nodeName}, which is up: to set its content aside and start empty, run "shoal volume empty ${volume}"`,
-        );
-      }
-      const to = { nodeId: '', copyId: id, start: CopyStart.EMPTY };
-      return { locations: [relocated(view, location, to)] };
-    }
-    case 'move': {
-      const to = find(view, 'node', request.node);
-      const moved = setForMove(view, location);
-      return { locations: requested(view, moved, to, id, request.allowDowntime === true) };
-    }
-    case 'cancel': {
-      // The leader removes the remaining move once the source has responded, because the source may be lost.
-      const locations = set.locations
-        .filter(({ move }) => move?.isRequested)
-        .map((one) => ({
-          ...withoutMove(one),
-          move: LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true }),
-        }));
-      return { locations };
-    }
-    default:
-      throw invalid(`unknown action ${JSON.stringify(action)}`);
+  if (action === 'move') {
+    const to = find(view, 'node', request.node);
+    const set = setForMove(view, location);
+    return requested(view, set, to, id, request.allowDowntime === true).map((one) =>
+      draft.update(one, one),
+    );
   }
+  // The leader removes the remaining move once the source has responded, because the source may be lost.
+  return setOfLocation(view, location)
+    .locations.filter(({ move }) => move?.isRequested)
+    .map((one) => {
+      const move = LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true });
+      return draft.update(draft.endMove(one), { move });
+    });
 }
 
-/** Returns the changes for a volume of which the replicas of `users` have a copy on each node. */
-function replicaChanges(
-  view: ReadView,
-  request: ChangeVolumeLocationRequest,
-  users: readonly Service[],
-  copyId: string,
-): Changes {
-  const { action, volume } = request;
-  const obstacle = replacementObstacle(view, [request]);
-  if (obstacle !== undefined) throw precondition(`${obstacle}: wait until that has ended`);
-  const choice = () => ({ volume, node: usableNode(view, request), copyId });
-  if (action === 'restored') return { locations: [adoptedCopy(view, users, choice())] };
-  const locations =
-    action === 'use' ? chosenCopy(view, users, choice()) : withoutLostCopies(view, volume);
-  const reported = locations.filter(({ nodeId }) =>
-    action === 'use' ? nodeId === locations[0]?.nodeId : isDown(view.get('node', nodeId)),
+/** Returns the set that a copy has once it moves. A moving copy ties the replicas on its node, and so do their other copies there. */
+function setForMove(view: ReadView, location: VolumeLocation): VolumeSet {
+  const users = replicaUsers(view, location);
+  const job = users.find(({ spec }) => spec?.mode?.$case !== 'replicated');
+  if (job !== undefined) {
+    throw precondition(
+      `cannot move volume ${location.volume}: the tasks of the job ${nameOf(job)} cannot move with it: remove the service first`,
+    );
+  }
+  const set = setOfLocation(view, location);
+  const copies = users
+    .flatMap((service) => view.byKey('location', 'service', nameOf(service)))
+    .filter(
+      (one) => one.nodeId === location.nodeId && isLoose(view, one) && !isHostPath(one.volume),
+    );
+  const volumes = copies.map(({ volume }) => volume);
+  const members = users.flatMap((service) =>
+    [...view.tasksOfService(service.id)]
+      .filter((task) => task.nodeId === location.nodeId && isActive(task))
+      .map((task) => ({ service, slot: task.slot, tasks: [task], volumes })),
   );
-  const others = locations.filter((one) => !reported.includes(one));
-  return { locations: reported, others: others.map((one) => updateAction('location', one)) };
+  const locations = [
+    ...new Map([...set.locations, ...copies].map((one) => [one.id, one])).values(),
+  ];
+  return { ...set, members: set.members.length > 0 ? set.members : members, locations };
 }
 
 /** Returns the node whose copy a request chooses. Throws if that copy cannot be used now. */
@@ -217,82 +183,6 @@ function usableNode(view: ReadView, request: ChangeVolumeLocationRequest): Node 
   return node;
 }
 
-/** Returns the record that a request is about. Records that no service uses count only if there is no other. */
-function chosen(
-  view: ReadView,
-  { volume, fromNode }: ChangeVolumeLocationRequest,
-): VolumeLocation | undefined {
-  const all = view.byKey('location', 'volume', volume);
-  const inUse = all.filter((one) => setOfLocation(view, one).members.length > 0);
-  const named = all.filter(({ nodeId, nodeName }) => [nodeId, nodeName].includes(fromNode));
-  const found = fromNode !== '' ? named : inUse.length > 0 ? inUse : all;
-  const names = all.map(({ nodeName }) => nodeName).join(', ');
-  if (found.length > 1) {
-    throw precondition(
-      `services use separate volumes named ${volume}: select one with --from: ${names}`,
-    );
-  }
-  if (found.length === 0 && all.length > 0) {
-    throw precondition(
-      `the current copy of volume ${volume} is not on ${fromNode}, but on ${names}`,
-    );
-  }
-  return found[0];
-}
-
-/** Makes a node's volume current. The volumes that were left on that node together with it return too. */
-function used(
-  view: ReadView,
-  set: VolumeSet,
-  location: VolumeLocation,
-  { id: nodeId }: Node,
-  copyId: string,
-): Changes {
-  const isAccepted = location.nodeId === nodeId;
-  const affected = set.locations.filter(
-    (one) =>
-      one.id === location.id ||
-      (isAccepted ? one.nodeId === nodeId : one.left.some((left) => left.nodeId === nodeId)),
-  );
-  const active = activeTasks(set).filter((task) => task.nodeId === nodeId);
-  const others: StoreAction[] = [];
-  const locations = affected.map((one) => {
-    const { id, volume } = one;
-    for (const rival of view.byKey('location', 'volume', volume)) {
-      if (rival.id === id || rival.nodeId !== nodeId) continue;
-      const [user] = setOfLocation(view, rival).members;
-      if (user !== undefined) {
-        const where = `${volume} on ${rival.nodeName}`;
-        throw precondition(`volume ${where} belongs to service ${nameOf(user.service)}`);
-      }
-      others.push(removeAction('location', rival.id, rival.meta?.version));
-    }
-    // A copy that is in use keeps its id. Otherwise, the node adopts whichever volume it has.
-    const isKept = one.nodeId === nodeId && (one.id !== location.id || active.some(isRunning));
-    const to = { nodeId, copyId, start: CopyStart.ADOPT };
-    const next = isKept ? one : relocated(view, one, to);
-    // The operator has chosen, so no later check reports another copy as left.
-    return { ...next, left: [], cleanups: next.cleanups.filter(({ kind }) => kind !== 'check') };
-  });
-  // The choice also ends the reports of the replicas that other services have with this volume.
-  for (const copy of view.byKey('location', 'volume', location.volume)) {
-    const isOther = copy.nodeId !== nodeId && !affected.some(({ id }) => id === copy.id);
-    if (isOther && copy.left.length > 0 && replicaUsers(view, copy).length > 0)
-      others.push(updateAction('location', { ...copy, left: [] }));
-  }
-  for (const task of active) {
-    const uses = task.localVolumes?.uses ?? [];
-    if (!uses.some(({ leftOn }) => leftOn !== '')) continue;
-    const localVolumes = { uses: uses.map((use) => ({ ...use, leftOn: '' })) };
-    others.push(updateAction('task', { ...task, localVolumes }));
-  }
-  return { locations, others };
-}
-
-function isRunning({ status }: Task): boolean {
-  return status?.state === TaskState.RUNNING;
-}
-
 function requested(
   view: ReadView,
   set: VolumeSet,
@@ -302,6 +192,12 @@ function requested(
 ): VolumeLocation[] {
   const placed = placedLocations(set);
   if (placed.length === 0) throw precondition('the volume has no data on any node yet');
+  const path = hostPathsOf(set).find(({ nodeId }) => nodeId !== to.id);
+  if (path !== undefined) {
+    throw precondition(
+      `the tasks write to the host path ${path.volume} on ${path.nodeName}, which Shoal does not move: copy its files yourself, and run "shoal volume use ${path.volume} ${hostnameOf(view, to.id)}"`,
+    );
+  }
   if (allowDowntime && placed.every(({ move }) => move?.toNodeId === to.id))
     return placed.map((one) => ({ ...one, move: one.move && { ...one.move, allowDowntime } }));
   for (const { volume, nodeId, nodeName, move } of placed) {
@@ -350,12 +246,13 @@ function statusOf(view: ReadView, location: VolumeLocation): LocationStatus {
   const backup = lastBackupOf(view, location);
   return {
     ...(backup && { lastBackup: backup.name }),
-    ...(spread.length > 0 && set.members.length === 0 && { isPerNode: true }),
+    ...(spread.length > 0 && { isPerNode: true }),
     location: problem ? { ...location, move: LocationMove.fromPartial({ problem }) } : location,
     services: [...new Set(services.map(nameOf))].sort(),
     policy: set.members.length === 0 && spread[0] ? policyOf(spread[0]) : set.policy,
     waiting: set.members.length === 0 ? '' : (lossReason(view, set) ?? ''),
     isLeaving,
+    formerCopies: formerCopies(view, location),
     formerVolumes: formerVolumes(identityOf(view, location.volume)).map(({ source }) => source),
     toNodeName: toNodeId ? hostnameOf(view, toNodeId) : '',
   };

@@ -15,7 +15,7 @@ import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { placementOf } from '../../../model/services/placement-labels.ts';
 import { localVolumes } from '../../../model/volumes/local-volume.ts';
-import { locationActions, movedTo } from '../../../model/volumes/locations/records.ts';
+import { CopyDraft } from '../../../model/volumes/locations/records.ts';
 import { VOLUME_HOLD_MS } from '../../../model/volumes/move-timeouts.ts';
 import { grantOfSteps } from '../../../safety/grant.ts';
 import { grantTransfer, runningUsers } from '../../../safety/transfer-stop.ts';
@@ -93,7 +93,9 @@ async function tryStep(
       ...waiting.map((task) => updateAction('task', { ...task, volumeNodeId: move.toNodeId })),
     );
     const to = { nodeId: move.toNodeId, copyId: newId(random), start: CopyStart.ADOPT };
-    actions.push(...locationActions(records.map((record) => movedTo(store, record, to))));
+    const draft = new CopyDraft(store);
+    for (const record of records) draft.relocate(record, to, 'move');
+    actions.push(...draft.actions);
   }
   await writer.write([...actions, updateAction('service', { ...service, volumeMove })], signal);
   return service.id;

@@ -1,7 +1,8 @@
 import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isDown, isLeaving } from '../../nodes/node-state.ts';
-import { leavesForReboot, placedLocations } from './placed.ts';
-import { activeTasks, isPinned, type LocationView, type VolumeSet } from './volume-set.ts';
+import type { LocationView } from './copies.ts';
+import { hostPathsOf, leavesForReboot, placedLocations } from './placed.ts';
+import { activeTasks, isPinned, type VolumeSet } from './volume-set.ts';
 
 /** Why a set has to leave its node. `capacity` means only that one of its tasks cannot be scheduled. */
 export type Need = 'request' | 'drain' | 'split' | 'capacity';
@@ -14,6 +15,9 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   if (set.members.some(({ service }) => service.hold !== undefined)) return undefined;
   const nodes = [...new Set(placed.map(({ nodeId }) => nodeId))].map((id) => view.get('node', id));
   if (nodes.length === 0 || nodes.some((node) => node?.spec?.keepVolumes)) return undefined;
+  // A host path does not move, so the volumes can only join it.
+  const fixed = new Set(hostPathsOf(set).map(({ nodeId }) => nodeId));
+  if (fixed.size > 0) return fixed.size === 1 && nodes.length > 1 ? 'split' : undefined;
   const drained = nodes.find(isLeaving);
   if (drained !== undefined) return isPinned(view, set, drained.id) ? undefined : 'drain';
   if (nodes.some((node) => leavesForReboot(set, node))) return 'drain';

@@ -8,13 +8,15 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { phaseOf } from '../../../../shared/maintenance/plan.ts';
+import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
 import type { Reason } from '../../../../shared/reasons/codes.ts';
 import { moveReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { hostnameOf } from '../claims.ts';
 import { restartsInPlace } from '../reboot.ts';
-import { activeTasks, type LocationView, type VolumeSet } from './volume-set.ts';
+import type { LocationView } from './copies.ts';
+import { activeTasks, type VolumeSet } from './volume-set.ts';
 
 /**
  * Reports whether a set moves off a node that is being emptied for a reboot, as a task without data does. Its unwritten
@@ -39,6 +41,11 @@ export function wasStoppedForMove(task: Task): boolean {
 /** Returns the records of a set that bind it to a node. */
 export function placedLocations(set: VolumeSet): VolumeLocation[] {
   return set.locations.filter((location) => location.nodeId !== '' && !isVoid(set, location));
+}
+
+/** Returns the host paths that tie a set to its node. */
+export function hostPathsOf(set: VolumeSet): VolumeLocation[] {
+  return placedLocations(set).filter(({ volume }) => isHostPath(volume));
 }
 
 /** Describes the state of a record's move. */

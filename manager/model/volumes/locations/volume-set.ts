@@ -1,37 +1,34 @@
+// Finds the slots and the copies that have to be on one node.
 import {
-  CopyStart,
-  type LocalVolumeUse,
   type Service,
   type Task,
   TaskState,
-  VolumeLocation,
+  type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
-import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
-import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
-import { labelFilterKey } from '../../../store/indexes.ts';
-import type { ReadView } from '../../../store/types.ts';
-import { isDown, isDrained } from '../../nodes/node-state.ts';
-import { placementOf } from '../../services/placement-labels.ts';
-import { hostnameOf } from '../claims.ts';
-import { movingCopies, replicaUsers } from './replica-copies.ts';
+import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
+import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
 import {
-  hasPlainVolumes,
-  perNodeVolumes,
+  canRunOn,
+  copyOf,
+  firstCopy,
+  isLoose,
+  nameOf,
+  peersOf,
+  policyOf,
+  usersOf,
+} from './bindings.ts';
+import { boundCopy, byId, currentCopies, type LocationView, servicesOf } from './copies.ts';
+import {
+  dataSlotOf,
+  hasDataMounts,
   placementGroupOf,
-  plainSources,
-  runsOnOneNode,
+  type SlotData,
   slotCount,
-  slotVolumes,
+  slotData,
 } from './slot-volumes.ts';
 
-export type LocationView = Pick<
-  ReadView,
-  'get' | 'all' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
->;
-
-/** One slot of a service, with its tasks and the names of its local volumes. */
+/** One slot of a service, with its tasks and the local volumes and host paths that tie it to a node. */
 export type Member = Readonly<{
   service: Service;
   slot: number;
@@ -39,28 +36,72 @@ export type Member = Readonly<{
   volumes: readonly string[];
 }>;
 
-/** The slots that share local volumes or a placement group, and their volumes. A set runs on one node and moves as one. */
+/** The slots that share copies or a placement group, and their copies. A set runs on one node and moves as one. */
 export type VolumeSet = Readonly<{
   members: readonly Member[];
-  /** Sorted by id. A record without `meta` is not stored yet, and was derived from a task's history. */
+  /** The current copies, sorted by id. */
   locations: readonly VolumeLocation[];
-  /** The strictest value of `shoal.place-volume` among the members. */
+  /** The strictest policy among the members. */
   policy: 'prefer' | 'follow' | 'require';
 }>;
 
-/** Returns the set of a task, or undefined if the task has no volume of its own and is in no placement group. */
+/** A member with its copies. */
+type Slot = Member & Readonly<{ copies: readonly VolumeLocation[] }>;
+
+/** Returns the set of a task, or undefined if no data ties the task to a node and it is in no placement group. */
 export function setOfTask(view: LocationView, service: Service, task: Task): VolumeSet | undefined {
   const isGrouped = placementGroupOf(service) !== undefined;
-  if (!isGrouped && !hasPlainVolumes(task.spec)) return undefined;
-  const slot = task.slot || 1;
-  const volumes = [...slotVolumes(service, task.spec, slot), ...movingVolumes(view, service, slot)];
-  if (!isGrouped && volumes.length === 0) return undefined;
-  return closure(view, [memberOf(view, service, slot, volumes)], []);
+  if (!isGrouped && !hasDataMounts(task.spec)) return undefined;
+  const slot = slotOf(view, service, dataSlotOf(task), task);
+  const isOwn = slotData(service, task.spec, slot.slot).some(({ name }) =>
+    slot.volumes.includes(name),
+  );
+  return isGrouped || isOwn ? closure(view, [slot], []) : undefined;
 }
 
-/** Returns the set of a record. It has no members if no service uses the volume. */
+/** Returns the set of a current copy. It has no members if the copy ties no slot to its node. */
 export function setOfLocation(view: LocationView, location: VolumeLocation): VolumeSet {
-  return closure(view, usersOf(view, location), [location]);
+  return closure(view, mounters(view, location), [location]);
+}
+
+/** Returns the slots that a copy ties to its node. */
+export function mounters(view: LocationView, location: VolumeLocation): Slot[] {
+  if (isLoose(view, location)) return [];
+  const isShared = (service: Service) =>
+    usersOf(view, location).some(
+      (one) => one.service === service && one.data.sharing !== 'separate' && !one.data.isOfSlot,
+    );
+  const boundSlots = (service: Service) =>
+    location.bindings
+      .filter((one) => one.service === nameOf(service) && one.slot > 0)
+      .map(({ slot }) => slotOf(view, service, slot))
+      .filter(
+        ({ slot, tasks }) =>
+          tasks.length > 0 || slot <= (slotCount(service.spec) ?? 0) || isIdle(view, service),
+      );
+  return servicesOf(view, location)
+    .flatMap((service) => (isShared(service) ? slotsOf(view, service) : boundSlots(service)))
+    .filter(({ copies }) => copies.some(({ id }) => id === location.id));
+}
+
+/** Returns the copies that tie a task to its node. */
+export function tyingCopies(view: LocationView, task: Task): VolumeLocation[] {
+  const service = hasDataMounts(task.spec) ? view.get('service', task.serviceId) : undefined;
+  if (service === undefined) return [];
+  const slot = dataSlotOf(task);
+  return slotData(service, task.spec, slot)
+    .flatMap(({ name }) => boundCopy(view, service, slot, name) ?? [])
+    .filter((copy) => copy.nodeId === task.nodeId && !isLoose(view, copy));
+}
+
+/** Reports whether one copy ties all replicas of a service to its node, so that they can only stop together. */
+export function hasCommonCopy(view: LocationView, service: Service): boolean {
+  const [first, ...others] = [...view.tasksOfService(service.id)].filter(
+    (task) => isActive(task) && task.nodeId !== '',
+  );
+  const isCommon = (copy: VolumeLocation) =>
+    others.every((task) => boundCopy(view, service, dataSlotOf(task), copy.volume) === copy);
+  return first !== undefined && tyingCopies(view, first).some(isCommon);
 }
 
 /** Reports whether the constraints of a set's members exclude every node but one. */
@@ -84,11 +125,6 @@ export function isActive(task: Task): boolean {
   return isWanted(task.desiredState) && !isTerminal(task.status?.state ?? TaskState.NEW);
 }
 
-/** Returns the copies of a task that bind it to their node. */
-export function boundUses({ localVolumes }: Task): LocalVolumeUse[] {
-  return localVolumes?.uses.filter(({ isPerNode }) => !isPerNode) ?? [];
-}
-
 /** Reports whether a task has had a container, so that it may have written to its volumes. */
 export function hasStarted({ status }: Task): boolean {
   const state = status?.state ?? TaskState.NEW;
@@ -97,31 +133,29 @@ export function hasStarted({ status }: Task): boolean {
   return state >= TaskState.STARTING && state !== TaskState.REJECTED;
 }
 
-/** Returns a record that is not stored yet. */
-export function newLocation(
-  view: LocationView,
-  { volume, service, nodeId }: Readonly<{ volume: string; service: string; nodeId: string }>,
-): VolumeLocation {
-  // Concurrent first uses of a name choose the same id, so only one of their writes succeeds.
-  const ids = [volume, `${volume}/${service}`, `${volume}/${service}/${nodeId}`];
-  return VolumeLocation.fromPartial({
-    id: ids.find((id) => view.get('location', id) === undefined) ?? volume,
-    volume,
-    nodeId,
-    nodeName: hostnameOf(view, nodeId),
-    start: CopyStart.REUSE,
-    services: service === '' ? [] : [service],
-  });
+/**
+ * Returns the id of the node whose copy of a volume a service uses, or would use if it mounted the volume again. If its
+ * replicas have several copies, the first one counts, because the service continues with it in a group.
+ */
+export function nodeOfCopy(view: LocationView, name: string, volume: string): string | undefined {
+  const copies = currentCopies(view, volume);
+  const service = view.byName('service', name);
+  const own = service
+    ? firstCopy(view, [service], copies)
+    : copies.find(({ bindings }) => bindings.some((one) => one.service === name));
+  const data =
+    service && slotData(service, service.spec?.task, 1).find((one) => one.name === volume);
+  return (own ?? (service && data && copyOf(view, service, 1, data)))?.nodeId;
 }
 
 function closure(
   view: LocationView,
-  seeds: readonly Member[],
+  seeds: readonly Slot[],
   known: readonly VolumeLocation[],
 ): VolumeSet {
   const keyOf = ({ service, slot }: Member) => `${service.id}/${slot}`;
-  const members = new Map<string, Member>();
-  const add = (found: readonly Member[]) => {
+  const members = new Map<string, Slot>();
+  const add = (found: readonly Slot[]) => {
     for (const one of found) if (!members.has(keyOf(one))) members.set(keyOf(one), one);
   };
   add(seeds);
@@ -130,16 +164,16 @@ function closure(
   // The iteration also visits the members that it adds.
   for (const member of members.values()) {
     if (!grouped.has(member.service.id)) {
-      for (const peer of peersOf(view, member.service)) {
+      const peers = peersOf(view, member.service);
+      for (const peer of peers) {
         grouped.add(peer.id);
-        if (peer.id !== member.service.id) add(membersOf(view, peer));
+        if (peers.length > 1) add(slotsOf(view, peer));
       }
     }
-    for (const volume of member.volumes) {
-      const location = locate(view, member, volume);
-      if (location === undefined || locations.has(location.id)) continue;
-      locations.set(location.id, location);
-      add(usersOf(view, location));
+    for (const copy of member.copies) {
+      if (locations.has(copy.id)) continue;
+      locations.set(copy.id, copy);
+      add(mounters(view, copy));
     }
   }
   const policies = [...members.values()].map(({ service }) => policyOf(service));
@@ -150,201 +184,36 @@ function closure(
   };
 }
 
-/**
- * Returns the record of a member's volume. Services that Docker's clients created can have separate volumes with one
- * name, so a service joins the record of a running service only through its group or with the policy `follow`.
- */
-export function locate(
-  view: LocationView,
-  member: Member,
-  volume: string,
-): VolumeLocation | undefined {
-  const { service, slot } = member;
-  if (perNodeVolumes(service, service.spec?.task).includes(volume))
-    return movingCopies(view, service, slot).find((one) => one.volume === volume);
-  const records = [...view.byKey('location', 'volume', volume)].sort(byId);
-  const names = new Set(peersOf(view, service).map(nameOf));
-  const own =
-    records.find(({ services }) => services.some((name) => names.has(name))) ??
-    fromHistory(view, member, volume, records);
-  if (own !== undefined || hasCopyAtHome(view, member, records)) return own;
-  // The copy of another service's replicas is one of several, so the set does not wait for its node.
-  const isOfOthers = (one: VolumeLocation) => replicaUsers(view, one).length > 0;
-  const canJoin = (one: VolumeLocation) => {
-    const node = view.get('node', one.nodeId);
-    const isUsable = node !== undefined && !isDown(node) && !isDrained(node);
-    return canRunOn(view, service, one.nodeId) && (isUsable || !isOfOthers(one));
-  };
-  return (
-    unusedRecord(
-      view,
-      member,
-      records.filter((one) => !isOfOthers(one)),
-    ) ?? (policyOf(service) === 'follow' ? records.find(canJoin) : undefined)
-  );
-}
-
-/**
- * Returns the id of the node whose copy of a volume a service uses, or would use if it mounted the volume again. If each
- * replica has the copy of its node, the first replica counts, because it remains after a scale-down.
- */
-export function nodeOfCopy(view: LocationView, name: string, volume: string): string | undefined {
-  const records = [...view.byKey('location', 'volume', volume)].sort(byId);
-  const listed = records.find(({ services }) => services.includes(name))?.nodeId;
-  const service = view.byName('service', name);
-  if (service === undefined) return listed;
-  const members = membersOf(view, service).sort((a, b) => a.slot - b.slot);
-  if (perNodeVolumes(service, service.spec?.task).includes(volume))
-    return activeTasks({ members }).find(hasStarted)?.nodeId ?? listed;
-  const member = members.find(({ volumes }) => volumes.includes(volume));
-  return member ? locate(view, member, volume)?.nodeId : listed;
-}
-
-/**
- * Reports whether the service of a record now has several replicas, each with the copy of its node, and one of them
- * runs where the member's own data is. That copy is as good as the recorded one, and needs no move.
- */
-function hasCopyAtHome(
-  view: LocationView,
-  { service, volumes }: Member,
-  records: readonly VolumeLocation[],
-): boolean {
-  const replicas = records
-    .filter((record) => mounters(view, record).length === 0)
-    .flatMap(({ services, volume }) =>
-      services
-        .flatMap((name) => view.byName('service', name) ?? [])
-        .flatMap(({ id, spec }) =>
-          // An update that adds the mount may not have reached a replica yet.
-          [...view.tasksOfService(id)].filter(
-            (task) =>
-              isActive(task) &&
-              [task.spec, spec?.task].some((one) => plainSources(one).includes(volume)),
-          ),
-        ),
-    );
-  if (replicas.length === 0) return false;
-  // A renamed service takes over the record of the removed one.
-  const isHome = (record: VolumeLocation) =>
-    record.services.includes(nameOf(service)) ||
-    (record.services.length > 0 && !record.services.some((name) => view.byName('service', name)));
-  return volumes
-    .flatMap((volume) => view.byKey('location', 'volume', volume))
-    .filter(isHome)
-    .some((home) => replicas.some(({ nodeId }) => nodeId === home.nodeId));
-}
-
-/** Returns a record that no slot uses. Among the copies of several replicas, a slot gets the one on its own node. */
-function unusedRecord(
-  view: LocationView,
-  { tasks }: Member,
-  records: readonly VolumeLocation[],
-): VolumeLocation | undefined {
-  const unused = records.filter((record) => mounters(view, record).length === 0);
-  const [last] = unused.length > 1 ? tasks.filter(hasStarted).sort(newestFirst) : [];
-  return unused.find(({ nodeId }) => nodeId === last?.nodeId) ?? unused[0];
-}
-
-/** Finds the volume of a slot that last ran without a record, for example while it had more replicas. */
-function fromHistory(
-  view: LocationView,
-  { service, slot, tasks }: Member,
-  volume: string,
-  records: readonly VolumeLocation[],
-): VolumeLocation | undefined {
-  const [last] = tasks
-    .filter((task) => boundUses(task).length === 0 && task.nodeId !== '' && hasStarted(task))
-    .filter((task) => slotVolumes(service, task.spec, slot).includes(volume))
-    .sort(newestFirst);
-  if (last === undefined) return undefined;
-  const { nodeId } = last;
-  const found = records.find((record) => record.nodeId === nodeId);
-  const derived = newLocation(view, { volume, service: nameOf(service), nodeId });
-  return found ?? { ...derived, copyId: last.id, start: CopyStart.KEEP };
-}
-
-/** Returns the slots that use a record. */
-function usersOf(view: LocationView, location: VolumeLocation): Member[] {
-  return mounters(view, location).filter(
-    (member) => locate(view, member, location.volume)?.id === location.id,
-  );
-}
-
-/** Returns the slots of the record's services that mount a volume with its name. */
-export function mounters(view: LocationView, location: VolumeLocation): Member[] {
-  const { id, services, volume } = location;
-  const node = view.get('node', location.nodeId);
-  const canMove = location.move !== undefined || (node !== undefined && isDrained(node));
-  const following = (canMove ? replicaUsers(view, location) : [])
-    .flatMap((service) => membersOf(view, service))
-    .filter((member) => locate(view, member, volume)?.id === id);
-  // Trying only the numbers in the name avoids expanding the template for every slot of a large service.
-  const numbers = (volume.match(/\d{1,9}/g) ?? []).flatMap((text) => [+text, +text + 1]);
-  return services
-    .flatMap((name) => view.byName('service', name) ?? [])
-    .flatMap((service) =>
-      runsOnOneNode(service.spec)
-        ? membersOf(view, service)
-        : [...new Set(numbers)]
-            .filter((slot) => slotVolumes(service, service.spec?.task, slot).includes(volume))
-            .map((slot) => memberOf(view, service, slot))
-            .filter(
-              ({ slot, tasks }) => tasks.length > 0 || slot <= (slotCount(service.spec) ?? 0),
-            ),
-    )
-    .filter(({ volumes }) => volumes.includes(volume))
-    .concat(following);
-}
-
 /** Returns the slots that have tasks, or else the first one. */
-function membersOf(view: LocationView, service: Service): Member[] {
-  const slots = new Set([...view.tasksOfService(service.id)].map(({ slot }) => slot));
-  return (slots.size === 0 ? [1] : [...slots]).map((slot) => memberOf(view, service, slot));
+function slotsOf(view: LocationView, service: Service): Slot[] {
+  const slots = new Set([...view.tasksOfService(service.id)].map(dataSlotOf));
+  return (slots.size === 0 ? [1] : [...slots]).map((slot) => slotOf(view, service, slot));
 }
 
-function memberOf(
-  view: LocationView,
-  service: Service,
-  slot: number,
-  known: readonly string[] = [],
-): Member {
-  const tasks = [...view.tasksOfService(service.id)].filter((task) => task.slot === slot);
+function isIdle(view: LocationView, { id }: Service): boolean {
+  return Iterator.from(view.tasksOfService(id)).next().done === true;
+}
+
+function slotOf(view: LocationView, service: Service, slot: number, added?: Task): Slot {
+  const tasks = [...view.tasksOfService(service.id)].filter((task) => dataSlotOf(task) === slot);
   // A task that an update has not replaced yet can mount other volumes.
-  const specs = new Set([service.spec?.task, ...tasks.filter(isActive).map(({ spec }) => spec)]);
-  const volumes = [...specs].flatMap((spec) => slotVolumes(service, spec, slot));
-  const moving = movingVolumes(view, service, slot);
-  return { service, slot, tasks, volumes: [...new Set([...known, ...volumes, ...moving])] };
-}
-
-function movingVolumes(view: LocationView, service: Service, slot: number): string[] {
-  return movingCopies(view, service, slot).map(({ volume }) => volume);
-}
-
-/** Returns the services of a service's placement group, including the service itself. */
-export function peersOf(view: LocationView, service: Service): Service[] {
-  const group = placementGroupOf(service);
-  if (group === undefined) return [service];
-  const others = view
-    .byKey('service', 'label', labelFilterKey(`${PLACE_GROUP_LABEL}=${group}`))
-    .filter((other) => other.id !== service.id && placementGroupOf(other) === group)
-    .filter(({ spec }) => spec?.labels[STACK_LABEL] === service.spec?.labels[STACK_LABEL]);
-  return [service, ...others.sort(byId)];
-}
-
-function canRunOn(view: LocationView, { spec }: Service, nodeId: string): boolean {
-  const node = view.get('node', nodeId);
-  const constraints = spec?.task?.placement?.constraints ?? [];
-  return node === undefined || meetsConstraints(parseConstraints(constraints), node);
-}
-
-export function policyOf({ spec }: Service): string {
-  return placementOf(spec?.labels ?? {})?.volume ?? 'prefer';
-}
-
-export function nameOf({ spec }: Service): string {
-  return spec?.name ?? '';
-}
-
-function byId(a: Readonly<{ id: string }>, b: Readonly<{ id: string }>): number {
-  return a.id < b.id ? -1 : 1;
+  const specs = new Set([
+    service.spec?.task,
+    added?.spec,
+    ...tasks.filter(isActive).map(({ spec }) => spec),
+  ]);
+  const all = [...specs].flatMap((spec) => slotData(service, spec, slot));
+  const isRemote = ({ name }: SlotData) =>
+    isHostPath(name) && tasks.some(({ nodeId }) => isOnFileServer(view.get('node', nodeId), name));
+  const [volumes, copies]: [string[], VolumeLocation[]] = [[], []];
+  for (const data of new Map(all.map((one) => [one.name, one])).values()) {
+    const copy = copyOf(view, service, slot, data);
+    const isBound = copy && boundCopy(view, service, slot, data.name) === copy;
+    const ties = copy
+      ? !isLoose(view, copy) || (!isBound && data.sharing === 'one' && !isHostPath(data.name))
+      : data.sharing === 'one' && !isRemote(data);
+    if (ties) volumes.push(data.name);
+    if (ties && copy) copies.push(copy);
+  }
+  return { service, slot, tasks, volumes, copies };
 }

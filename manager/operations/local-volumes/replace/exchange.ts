@@ -1,17 +1,13 @@
 // Builds the writes that give a replicated volume its name or take it away, and that convert all mounts of that name.
-import {
-  CopyStart,
-  type ReplacedVolume,
-  type VolumeLocation,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CopyStart, type ReplacedVolume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import {
   type Conversions,
   convertedSpec,
   convertedTask,
 } from '../../../model/volumes/converted-mounts.ts';
-import { locationActions } from '../../../model/volumes/locations/records.ts';
-import { nameOf, newLocation } from '../../../model/volumes/locations/volume-set.ts';
+import { nameOf } from '../../../model/volumes/locations/bindings.ts';
+import { CopyDraft } from '../../../model/volumes/locations/records.ts';
 import { removeAction, updateAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { withoutUse } from './staged-volume.ts';
@@ -43,7 +39,7 @@ function setAsideActions(view: ReadView, { volume, setAside }: ReplacedVolume): 
       ? [updateAction('volume', { ...old, spec: withoutUse(old.spec, setAside) })]
       : []),
     ...view
-      .byKey('location', 'volume', volume)
+      .byKey('location', 'name', volume)
       .filter(() => old === undefined)
       .map(({ id, meta }) => removeAction('location', id, meta?.version)),
   ];
@@ -61,17 +57,16 @@ function placeActions(view: ReadView, { volume, spec, stagedId }: ReplacedVolume
 
 function recordActions(view: ReadView, target: ReplacedVolume, copyId: string): StoreAction[] {
   const { volume, nodeId } = target;
-  const services = view.byKey('service', 'volume', volume).map(nameOf);
-  const { id, meta } = view.byKey('location', 'volume', volume)[0] ?? {};
-  const created = newLocation(view, { volume, service: '', nodeId });
-  const record: VolumeLocation = {
-    ...created,
-    copyId,
-    start: CopyStart.KEEP,
-    services,
-    wasReplicated: true,
-  };
-  return locationActions([id === undefined ? record : { ...record, id, meta }]);
+  const draft = new CopyDraft(view);
+  const place = { nodeId, copyId, start: CopyStart.KEEP };
+  const [stored] = draft.current(volume);
+  const copy = stored
+    ? draft.relocate(stored, place, 'holds-nothing')
+    : draft.create(volume, place);
+  draft.update(copy, { bindings: [], wasReplicated: true });
+  for (const service of view.byKey('service', 'volume', volume))
+    draft.bind(copy, { service: nameOf(service), slot: 1 });
+  return draft.actions;
 }
 
 /**

@@ -3,22 +3,14 @@
 import {
   CopyStart,
   type ReplacedVolume,
-  type VolumeLocation,
   type VolumeReplacement,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
-import { sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
+import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
 import { involvesReplication } from '../../../../shared/model/volume/replacement.ts';
-import {
-  locationActions,
-  relocated,
-  withAbandoned,
-  withLeftCopiesMoved,
-} from '../../../model/volumes/locations/records.ts';
+import { CopyDraft } from '../../../model/volumes/locations/records.ts';
 import { slotCount } from '../../../model/volumes/locations/slot-volumes.ts';
-import { newLocation } from '../../../model/volumes/locations/volume-set.ts';
 import { volumesOf } from '../../../safety/written-data.ts';
-import { removeAction } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { exchangeActions } from './exchange.ts';
 
@@ -33,19 +25,10 @@ export function resultOf(
 ): Readonly<{ replacement: VolumeReplacement; actions: StoreAction[] }> {
   const replaced = swapped.flatMap(({ target, lost }) => (lost === undefined ? target : []));
   const exchanged = replaced.filter((target) => involvesReplication({ volumes: [target] }));
-  const local = replaced
-    .filter((target) => !exchanged.includes(target))
-    .flatMap((target) => recordChange(view, target, replacement, nowMs) ?? []);
-  const removed = local.flatMap(({ displaced }) => displaced);
-  const records = withLeftCopiesMoved(
-    view,
-    local.map(({ record }) => record),
-  ).filter(({ id }) => !removed.some((one) => one.id === id));
-  const actions = [
-    ...exchangeActions(view, exchanged, replacement.id),
-    ...locationActions(records),
-    ...removed.map(({ id, meta }) => removeAction('location', id, meta?.version)),
-  ];
+  const draft = new CopyDraft(view, nowMs);
+  for (const target of replaced)
+    if (!exchanged.includes(target)) recordChange(view, draft, target, replacement);
+  const actions = [...exchangeActions(view, exchanged, replacement.id), ...draft.actions];
   const losses = swapped.flatMap(({ target, lost }) =>
     lost === undefined ? [] : `volume ${target.volume} was not replaced, because ${lost}`,
   );
@@ -59,41 +42,35 @@ export function resultOf(
   return { replacement: { ...replacement, phase, problem: problem.join('; '), volumes }, actions };
 }
 
-/** Returns the record of a replaced volume, and the other records of its node that it displaces. */
+/** Makes the record of a replaced volume name the new copy. It displaces any other record of the node. */
 function recordChange(
   view: ReadView,
-  target: ReplacedVolume,
+  draft: CopyDraft,
+  { volume, nodeId, locationId }: ReplacedVolume,
   { id: copyId, volumes }: VolumeReplacement,
-  nowMs: number,
-): Readonly<{ record: VolumeLocation; displaced: VolumeLocation[] }> | undefined {
-  const { volume, nodeId, locationId } = target;
-  const onNode = view.byKey('location', 'volume', volume).filter((one) => one.nodeId === nodeId);
-  const isOnlyCopy = volumes.filter((one) => one.volume === volume).length === 1;
-  const own =
-    view.get('location', locationId) ??
-    onNode[0] ??
-    (isOnlyCopy ? firstRecord(view, target) : undefined);
-  if (own === undefined) return undefined;
+): void {
+  const place = { nodeId, copyId, start: CopyStart.KEEP };
+  const present = draft.on(volume, nodeId);
+  const own = draft.get(locationId) ?? present;
+  if (own === undefined) {
+    // The record leads a later service to the data. The tasks of a global service use the copy of any node.
+    const isGlobal = [...view.all('service')].some(
+      ({ spec }) => slotCount(spec) === undefined && volumesOf(spec).includes(volume),
+    );
+    if (!isGlobal && volumes.filter((one) => one.volume === volume).length === 1)
+      draft.create(volume, place);
+    return;
+  }
+  if (present !== undefined && present.id !== own.id) {
+    for (const one of present.bindings)
+      if (!isBoundTo(own, one.service) || one.slot > 0) draft.bind(own, one);
+    draft.forget(present);
+  }
   // A restore does not choose between the copies, so data that a failover has left stays listed while its node exists.
-  const left = own.left.filter((one) => one.nodeId !== nodeId && view.get('node', one.nodeId));
-  const given = [own, ...own.left.filter((one) => !left.includes(one))].map((one) => one.nodeId);
-  const moved = relocated(view, withAbandoned(own, given, nowMs), {
-    nodeId,
-    copyId,
-    start: CopyStart.KEEP,
-  });
+  for (const former of draft.formerOf(own))
+    if (former.nodeId === nodeId || !view.get('node', former.nodeId))
+      draft.apply(former, 'abandon');
   // A drain keeps waiting for the move that the replacement has delayed.
   const move = own.nodeId === nodeId && !own.move?.toNodeId ? own.move : undefined;
-  return { record: { ...moved, left, move }, displaced: onNode.filter(({ id }) => id !== own.id) };
-}
-
-/** Returns a record that leads a later service to the data, unless replicas use a separate copy on each node. */
-function firstRecord(view: ReadView, { volume }: ReplacedVolume): VolumeLocation | undefined {
-  const isPerNode = [...view.all('service')].some(
-    ({ spec }) =>
-      (slotCount(spec) ?? 2) > 1 &&
-      !sharesOneCopy(spec?.labels) &&
-      volumesOf(spec).includes(volume),
-  );
-  return isPerNode ? undefined : newLocation(view, { volume, service: '', nodeId: '' });
+  draft.update(draft.relocate(own, place, 'abandon'), { move });
 }

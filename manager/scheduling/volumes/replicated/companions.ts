@@ -2,8 +2,9 @@
 import type { Node, Service, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isAutoReplicated } from '../../../../shared/model/volume/auto-replication.ts';
 import { clusterMounts } from '../../../../shared/model/volume/cluster-mounts.ts';
+import { boundServices } from '../../../../shared/model/volume/copy-records.ts';
 import { meets } from '../../../model/nodes/node-state.ts';
-import { peersOf } from '../../../model/volumes/locations/volume-set.ts';
+import { peersOf } from '../../../model/volumes/locations/bindings.ts';
 import type { ReadView } from '../../../store/types.ts';
 
 /** Rates a node for a copy. Lower is better, and 0 means that the volume's tasks can fail over to it. */
@@ -32,7 +33,7 @@ function usedWith(view: ReadView, name: string): { services: Service[]; volumes:
   const services = new Set<Service>();
   // The iteration also visits the names that it adds.
   for (const each of names) {
-    const ofLocal = view.byKey('location', 'volume', each).flatMap((one) => one.services);
+    const ofLocal = view.byKey('location', 'volume', each).flatMap(boundServices);
     const users = [
       ...view.byKey('service', 'volume', each),
       ...ofLocal.flatMap((service) => view.byName('service', service) ?? []),

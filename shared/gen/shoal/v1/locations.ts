@@ -38,7 +38,11 @@ export interface LocationStatus {
     | boolean
     | undefined;
   /** The name of the last backup of the data in the schedule's target, also from before a rename or a move. */
-  lastBackup?: string | undefined;
+  lastBackup?:
+    | string
+    | undefined;
+  /** The copies that this one has replaced. */
+  formerCopies: VolumeLocation[];
 }
 
 export interface ChangeVolumeLocationRequest {
@@ -251,6 +255,7 @@ function createBaseLocationStatus(): LocationStatus {
     formerVolumes: [],
     isPerNode: undefined,
     lastBackup: undefined,
+    formerCopies: [],
   };
 }
 
@@ -282,6 +287,9 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     }
     if (message.lastBackup !== undefined) {
       writer.uint32(74).string(message.lastBackup);
+    }
+    for (const v of message.formerCopies) {
+      VolumeLocation.encode(v!, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -371,6 +379,14 @@ export const LocationStatus: MessageFns<LocationStatus> = {
             message.lastBackup = reader.string();
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.formerCopies.push(VolumeLocation.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -399,6 +415,7 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     message.formerVolumes = object.formerVolumes?.map((e) => e) || [];
     message.isPerNode = object.isPerNode ?? undefined;
     message.lastBackup = object.lastBackup ?? undefined;
+    message.formerCopies = object.formerCopies?.map((e) => VolumeLocation.fromPartial(e)) || [];
     return message;
   },
 };

@@ -149,6 +149,32 @@ export namespace OverlayReach {
   export type UNREACHABLE = typeof OverlayReach.UNREACHABLE;
 }
 
+export const CopyState = {
+  /** CURRENT - Tasks use the copy, or return to it. */
+  CURRENT: 0,
+  /** UNCHECKED - Tasks have continued without the copy, and its node has yet to report whether it has data. */
+  UNCHECKED: 1,
+  /** LEFT - Tasks have continued without the copy, although it has data. It stays in this state until an operator chooses a copy. */
+  LEFT: 2,
+  /** OUTDATED - Another copy has the data. The record is removed when the node has marked the copy as outdated. */
+  OUTDATED: 3,
+  /** STAGED - An unfinished move has created the copy. The record is removed when the node has discarded the copy. */
+  STAGED: 4,
+  /** ABANDONED - An operator has chosen another copy. Retention keeps the last backup of this one. */
+  ABANDONED: 5,
+} as const;
+
+export type CopyState = typeof CopyState[keyof typeof CopyState];
+
+export namespace CopyState {
+  export type CURRENT = typeof CopyState.CURRENT;
+  export type UNCHECKED = typeof CopyState.UNCHECKED;
+  export type LEFT = typeof CopyState.LEFT;
+  export type OUTDATED = typeof CopyState.OUTDATED;
+  export type STAGED = typeof CopyState.STAGED;
+  export type ABANDONED = typeof CopyState.ABANDONED;
+}
+
 export const MovePhase = {
   /** WAITING - No node was chosen yet. */
   WAITING: 0,
@@ -347,7 +373,7 @@ export interface Task {
   stopCode?:
     | StoredReason
     | undefined;
-  /** The node that has the slot's local volumes, which is where the previous task ran. */
+  /** The node of the slot's previous task, if it has local volumes. It guides the scheduler for volumes without a record. */
   volumeNodeId?:
     | string
     | undefined;
@@ -1571,56 +1597,82 @@ export interface Config {
 }
 
 /**
- * Records which node has the current data of a local volume. The id is the volume's name. If several services have
- * separate volumes with one name, the ids of the later records end in a slash and the name of their first service.
+ * One copy of a local volume or of a host path. A node has at most one current copy with a name. The record of a current copy
+ * keeps its id when its data moves. The ids of the other records follow from their fields.
  */
 export interface VolumeLocation {
   id: string;
-  meta: Meta | undefined;
+  meta:
+    | Meta
+    | undefined;
+  /** The name of the volume, or the absolute host path. */
   volume: string;
-  /** Empty if the volume starts empty on whichever node receives its next task. */
+  /** Empty if the data starts empty on whichever node receives its next task. */
   nodeId: string;
   /** Used in messages after the node was removed. */
   nodeName: string;
   copyId: string;
+  state: CopyState;
+  /**
+   * The fields of a current copy.
+   * The slots that use this copy. A binding stays when its service is removed.
+   */
+  bindings: SlotBinding[];
   /** Becomes KEEP when a task has started with the copy. */
   start: CopyStart;
-  /** Names of the services that use this copy. A name stays when its service is removed. */
-  services: string[];
-  /** Earlier data that tasks continued without, newest first. It is listed until an operator chooses a copy. */
-  left: LeftCopy[];
   move?:
     | LocationMove
     | undefined;
   /** True from the end of a move until a task has started on the new node. */
   isArriving: boolean;
-  /** Calls that nodes have not acknowledged yet, oldest first. */
-  cleanups: CopyCleanup[];
   /** Why the last requested move failed. Empty if it did not. */
   moveError: string;
-  /** The copies with data of their own that services no longer use, oldest first. Retention keeps the last backup of each. */
-  abandoned: AbandonedCopy[];
   /** True if the volume was converted from a replicated one, whose series of backups it continues. */
   wasReplicated?:
     | boolean
     | undefined;
-  /** Set in the one record of the data itself, whose other fields are empty. The other records describe its copies on nodes. */
-  identity?:
-    | DataIdentity
-    | undefined;
-  /**
-   * Names of the services with several replicas that use this copy on its node, and other copies elsewhere. Such a service
-   * is in `services` only for the copy of its lowest slot.
-   */
-  replicaServices: string[];
-  /** The replicas that an operator has told to return to this copy. Their tasks on other nodes stop. */
-  recalled: RecalledSlot[];
   /** True if the node was already drained when the copy got its record. That drain does not move it. */
   predatesDrain?:
     | boolean
     | undefined;
+  /** Set unless the copy is current. */
+  succession?:
+    | Succession
+    | undefined;
+  /** Set in the one record of the data itself, whose other fields are empty. */
+  identity?:
+    | DataIdentity
+    | undefined;
   /** Set in the one record of a deleted volume, whose other fields are empty. */
-  deletion?: VolumeDeletion | undefined;
+  deletion?:
+    | VolumeDeletion
+    | undefined;
+  /** Only the migrations use these fields. */
+  oldServices: string[];
+  oldLeft: LeftCopy[];
+  oldCleanups: CopyCleanup[];
+  oldAbandoned: AbandonedCopy[];
+  oldReplicaServices: string[];
+  oldRecalled: RecalledSlot[];
+}
+
+export interface SlotBinding {
+  /** The name of the service. */
+  service: string;
+  /** 0 if the slot no longer exists. The copy is then free for another slot of the service. */
+  slot: number;
+}
+
+/** How a copy has stopped being current. */
+export interface Succession {
+  /** The id of the record of the copy that tasks use instead. */
+  currentId: string;
+  /** Orders the unchecked and left copies with the same `current_id`. The oldest has the lowest number. */
+  sequence: number;
+  /** For an outdated copy, the name of the node that has received the data. */
+  movedTo: string;
+  /** For an abandoned copy, when the operator has chosen. */
+  untilMs: number;
 }
 
 /** What stays the same when data changes its name, its node, its driver or its number of replicas. */
@@ -1631,8 +1683,10 @@ export interface DataIdentity {
   stack: string;
   /** The originals from which the data was copied, oldest first. */
   retired: RetiredCopy[];
-  /** The nodes on which tasks have started with the volume. For each service, the node of its first slot comes first. */
-  holders: DataHolder[];
+  /** The ids of the services whose tasks have started with the volume. */
+  writerIds: string[];
+  /** Only the migrations use this field. */
+  oldHolders: DataHolder[];
 }
 
 export interface RetiredCopy {
@@ -15477,20 +15531,23 @@ function createBaseVolumeLocation(): VolumeLocation {
     nodeId: "",
     nodeName: "",
     copyId: "",
+    state: 0,
+    bindings: [],
     start: 0,
-    services: [],
-    left: [],
     move: undefined,
     isArriving: false,
-    cleanups: [],
     moveError: "",
-    abandoned: [],
     wasReplicated: undefined,
-    identity: undefined,
-    replicaServices: [],
-    recalled: [],
     predatesDrain: undefined,
+    succession: undefined,
+    identity: undefined,
     deletion: undefined,
+    oldServices: [],
+    oldLeft: [],
+    oldCleanups: [],
+    oldAbandoned: [],
+    oldReplicaServices: [],
+    oldRecalled: [],
   };
 }
 
@@ -15514,14 +15571,14 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     if (message.copyId !== "") {
       writer.uint32(50).string(message.copyId);
     }
+    if (message.state !== 0) {
+      writer.uint32(248).int32(message.state);
+    }
+    for (const v of message.bindings) {
+      SlotBinding.encode(v!, writer.uint32(258).fork()).join();
+    }
     if (message.start !== 0) {
       writer.uint32(56).int32(message.start);
-    }
-    for (const v of message.services) {
-      writer.uint32(66).string(v!);
-    }
-    for (const v of message.left) {
-      LeftCopy.encode(v!, writer.uint32(74).fork()).join();
     }
     if (message.move !== undefined) {
       LocationMove.encode(message.move, writer.uint32(82).fork()).join();
@@ -15529,32 +15586,41 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     if (message.isArriving !== false) {
       writer.uint32(88).bool(message.isArriving);
     }
-    for (const v of message.cleanups) {
-      CopyCleanup.encode(v!, writer.uint32(98).fork()).join();
-    }
     if (message.moveError !== "") {
       writer.uint32(106).string(message.moveError);
-    }
-    for (const v of message.abandoned) {
-      AbandonedCopy.encode(v!, writer.uint32(114).fork()).join();
     }
     if (message.wasReplicated !== undefined) {
       writer.uint32(120).bool(message.wasReplicated);
     }
-    if (message.identity !== undefined) {
-      DataIdentity.encode(message.identity, writer.uint32(130).fork()).join();
-    }
-    for (const v of message.replicaServices) {
-      writer.uint32(162).string(v!);
-    }
-    for (const v of message.recalled) {
-      RecalledSlot.encode(v!, writer.uint32(170).fork()).join();
-    }
     if (message.predatesDrain !== undefined) {
       writer.uint32(176).bool(message.predatesDrain);
     }
+    if (message.succession !== undefined) {
+      Succession.encode(message.succession, writer.uint32(266).fork()).join();
+    }
+    if (message.identity !== undefined) {
+      DataIdentity.encode(message.identity, writer.uint32(130).fork()).join();
+    }
     if (message.deletion !== undefined) {
       VolumeDeletion.encode(message.deletion, writer.uint32(242).fork()).join();
+    }
+    for (const v of message.oldServices) {
+      writer.uint32(66).string(v!);
+    }
+    for (const v of message.oldLeft) {
+      LeftCopy.encode(v!, writer.uint32(74).fork()).join();
+    }
+    for (const v of message.oldCleanups) {
+      CopyCleanup.encode(v!, writer.uint32(98).fork()).join();
+    }
+    for (const v of message.oldAbandoned) {
+      AbandonedCopy.encode(v!, writer.uint32(114).fork()).join();
+    }
+    for (const v of message.oldReplicaServices) {
+      writer.uint32(162).string(v!);
+    }
+    for (const v of message.oldRecalled) {
+      RecalledSlot.encode(v!, writer.uint32(170).fork()).join();
     }
     return writer;
   },
@@ -15620,28 +15686,28 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.copyId = reader.string();
             continue;
           }
+          case 31: {
+            if (tag !== 248) {
+              break;
+            }
+
+            message.state = reader.int32() as any;
+            continue;
+          }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.bindings.push(SlotBinding.decode(reader, reader.uint32()));
+            continue;
+          }
           case 7: {
             if (tag !== 56) {
               break;
             }
 
             message.start = reader.int32() as any;
-            continue;
-          }
-          case 8: {
-            if (tag !== 66) {
-              break;
-            }
-
-            message.services.push(reader.string());
-            continue;
-          }
-          case 9: {
-            if (tag !== 74) {
-              break;
-            }
-
-            message.left.push(LeftCopy.decode(reader, reader.uint32()));
             continue;
           }
           case 10: {
@@ -15660,28 +15726,12 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.isArriving = reader.bool();
             continue;
           }
-          case 12: {
-            if (tag !== 98) {
-              break;
-            }
-
-            message.cleanups.push(CopyCleanup.decode(reader, reader.uint32()));
-            continue;
-          }
           case 13: {
             if (tag !== 106) {
               break;
             }
 
             message.moveError = reader.string();
-            continue;
-          }
-          case 14: {
-            if (tag !== 114) {
-              break;
-            }
-
-            message.abandoned.push(AbandonedCopy.decode(reader, reader.uint32()));
             continue;
           }
           case 15: {
@@ -15692,30 +15742,6 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.wasReplicated = reader.bool();
             continue;
           }
-          case 16: {
-            if (tag !== 130) {
-              break;
-            }
-
-            message.identity = DataIdentity.decode(reader, reader.uint32());
-            continue;
-          }
-          case 20: {
-            if (tag !== 162) {
-              break;
-            }
-
-            message.replicaServices.push(reader.string());
-            continue;
-          }
-          case 21: {
-            if (tag !== 170) {
-              break;
-            }
-
-            message.recalled.push(RecalledSlot.decode(reader, reader.uint32()));
-            continue;
-          }
           case 22: {
             if (tag !== 176) {
               break;
@@ -15724,12 +15750,76 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
             message.predatesDrain = reader.bool();
             continue;
           }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.succession = Succession.decode(reader, reader.uint32());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.identity = DataIdentity.decode(reader, reader.uint32());
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
             }
 
             message.deletion = VolumeDeletion.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.oldServices.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.oldLeft.push(LeftCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.oldCleanups.push(CopyCleanup.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.oldAbandoned.push(AbandonedCopy.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.oldReplicaServices.push(reader.string());
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.oldRecalled.push(RecalledSlot.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -15755,32 +15845,195 @@ export const VolumeLocation: MessageFns<VolumeLocation> = {
     message.nodeId = object.nodeId ?? "";
     message.nodeName = object.nodeName ?? "";
     message.copyId = object.copyId ?? "";
+    message.state = object.state ?? 0;
+    message.bindings = object.bindings?.map((e) => SlotBinding.fromPartial(e)) || [];
     message.start = object.start ?? 0;
-    message.services = object.services?.map((e) => e) || [];
-    message.left = object.left?.map((e) => LeftCopy.fromPartial(e)) || [];
     message.move = (object.move !== undefined && object.move !== null)
       ? LocationMove.fromPartial(object.move)
       : undefined;
     message.isArriving = object.isArriving ?? false;
-    message.cleanups = object.cleanups?.map((e) => CopyCleanup.fromPartial(e)) || [];
     message.moveError = object.moveError ?? "";
-    message.abandoned = object.abandoned?.map((e) => AbandonedCopy.fromPartial(e)) || [];
     message.wasReplicated = object.wasReplicated ?? undefined;
+    message.predatesDrain = object.predatesDrain ?? undefined;
+    message.succession = (object.succession !== undefined && object.succession !== null)
+      ? Succession.fromPartial(object.succession)
+      : undefined;
     message.identity = (object.identity !== undefined && object.identity !== null)
       ? DataIdentity.fromPartial(object.identity)
       : undefined;
-    message.replicaServices = object.replicaServices?.map((e) => e) || [];
-    message.recalled = object.recalled?.map((e) => RecalledSlot.fromPartial(e)) || [];
-    message.predatesDrain = object.predatesDrain ?? undefined;
     message.deletion = (object.deletion !== undefined && object.deletion !== null)
       ? VolumeDeletion.fromPartial(object.deletion)
       : undefined;
+    message.oldServices = object.oldServices?.map((e) => e) || [];
+    message.oldLeft = object.oldLeft?.map((e) => LeftCopy.fromPartial(e)) || [];
+    message.oldCleanups = object.oldCleanups?.map((e) => CopyCleanup.fromPartial(e)) || [];
+    message.oldAbandoned = object.oldAbandoned?.map((e) => AbandonedCopy.fromPartial(e)) || [];
+    message.oldReplicaServices = object.oldReplicaServices?.map((e) => e) || [];
+    message.oldRecalled = object.oldRecalled?.map((e) => RecalledSlot.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseSlotBinding(): SlotBinding {
+  return { service: "", slot: 0 };
+}
+
+export const SlotBinding: MessageFns<SlotBinding> = {
+  encode(message: SlotBinding, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(16).uint32(message.slot);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SlotBinding {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSlotBinding();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.slot = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SlotBinding>): SlotBinding {
+    return SlotBinding.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SlotBinding>): SlotBinding {
+    const message = createBaseSlotBinding();
+    message.service = object.service ?? "";
+    message.slot = object.slot ?? 0;
+    return message;
+  },
+};
+
+function createBaseSuccession(): Succession {
+  return { currentId: "", sequence: 0, movedTo: "", untilMs: 0 };
+}
+
+export const Succession: MessageFns<Succession> = {
+  encode(message: Succession, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.currentId !== "") {
+      writer.uint32(10).string(message.currentId);
+    }
+    if (message.sequence !== 0) {
+      writer.uint32(16).uint32(message.sequence);
+    }
+    if (message.movedTo !== "") {
+      writer.uint32(26).string(message.movedTo);
+    }
+    if (message.untilMs !== 0) {
+      writer.uint32(32).int64(message.untilMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Succession {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSuccession();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.currentId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sequence = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.movedTo = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.untilMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Succession>): Succession {
+    return Succession.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Succession>): Succession {
+    const message = createBaseSuccession();
+    message.currentId = object.currentId ?? "";
+    message.sequence = object.sequence ?? 0;
+    message.movedTo = object.movedTo ?? "";
+    message.untilMs = object.untilMs ?? 0;
     return message;
   },
 };
 
 function createBaseDataIdentity(): DataIdentity {
-  return { name: "", stack: "", retired: [], holders: [] };
+  return { name: "", stack: "", retired: [], writerIds: [], oldHolders: [] };
 }
 
 export const DataIdentity: MessageFns<DataIdentity> = {
@@ -15794,7 +16047,10 @@ export const DataIdentity: MessageFns<DataIdentity> = {
     for (const v of message.retired) {
       RetiredCopy.encode(v!, writer.uint32(26).fork()).join();
     }
-    for (const v of message.holders) {
+    for (const v of message.writerIds) {
+      writer.uint32(42).string(v!);
+    }
+    for (const v of message.oldHolders) {
       DataHolder.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
@@ -15837,12 +16093,20 @@ export const DataIdentity: MessageFns<DataIdentity> = {
             message.retired.push(RetiredCopy.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.writerIds.push(reader.string());
+            continue;
+          }
           case 4: {
             if (tag !== 34) {
               break;
             }
 
-            message.holders.push(DataHolder.decode(reader, reader.uint32()));
+            message.oldHolders.push(DataHolder.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -15865,7 +16129,8 @@ export const DataIdentity: MessageFns<DataIdentity> = {
     message.name = object.name ?? "";
     message.stack = object.stack ?? "";
     message.retired = object.retired?.map((e) => RetiredCopy.fromPartial(e)) || [];
-    message.holders = object.holders?.map((e) => DataHolder.fromPartial(e)) || [];
+    message.writerIds = object.writerIds?.map((e) => e) || [];
+    message.oldHolders = object.oldHolders?.map((e) => DataHolder.fromPartial(e)) || [];
     return message;
   },
 };

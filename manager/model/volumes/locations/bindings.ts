@@ -1,0 +1,243 @@
+// Decides which copy a slot uses. That is the copy to which it is bound, unless it has to join another one.
+import {
+  CopyStart,
+  type Service,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
+import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
+import { hasChosenSeparateCopies, sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
+import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
+import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
+import { holdsNothing } from '../../../../shared/volumes/holds-nothing.ts';
+import { labelFilterKey } from '../../../store/indexes.ts';
+import { isDown, isDrained, isLeaving } from '../../nodes/node-state.ts';
+import { placementOf } from '../../services/placement-labels.ts';
+import {
+  boundCopy,
+  byId,
+  currentCopies,
+  isUnwritten,
+  isWritten,
+  type LocationView,
+  servicesOf,
+} from './copies.ts';
+import { hasOneSlot, placementGroupOf, type SlotData, slotData } from './slot-volumes.ts';
+
+/** Returns the copy with which the next task of a slot starts. Returns undefined if the task gets the copy of its node. */
+export function copyOf(
+  view: LocationView,
+  service: Service,
+  slot: number,
+  data: SlotData,
+): VolumeLocation | undefined {
+  const own = boundCopy(view, service, slot, data.name);
+  if (data.sharing === 'separate') return own;
+  const copies = currentCopies(view, data.name);
+  if (copies.length === 0 || (own && copies.length === 1)) return own;
+  if (data.sharing === 'once-written') {
+    // An operator's choice stays until a task has started with it.
+    if (own && (!isUnwritten(view, own) || own.start !== CopyStart.KEEP)) return own;
+    return (
+      firstCopy(
+        view,
+        [service],
+        copies.filter((one) => isWritten(view, one)),
+      ) ?? own
+    );
+  }
+  const peers = peersOf(view, service);
+  const isJoined = peers.length > 1 || sharesOneCopy(service.spec?.labels);
+  if (own && !isJoined && !data.isScratch && !isUnwritten(view, own)) return own;
+  const homeId = own ? undefined : homeOfSlot(view, service, slot);
+  if (homeId !== undefined && isSpread(view, service))
+    return copies.find(({ nodeId }) => nodeId === homeId);
+  return firstCopy(view, peers, copies) ?? joinedCopy(view, service, copies, homeId);
+}
+
+/**
+ * Reports whether a copy only attracts the tasks of its slots, which can also start elsewhere. Such a copy belongs to no
+ * set, and no drain moves it.
+ */
+export function isLoose(view: LocationView, copy: VolumeLocation): boolean {
+  const { volume, nodeId, move, predatesDrain } = copy;
+  const node = view.get('node', nodeId);
+  if (move !== undefined) return false;
+  if (isHostPath(volume) && isOnFileServer(node, volume)) return true;
+  const users = usersOf(view, copy);
+  // A drain moves the only copy of a service's replicas.
+  const isOnlyAndLeaving = () =>
+    isLeaving(node) &&
+    !isDown(node) &&
+    !predatesDrain &&
+    currentCopies(view, volume).every((one) => one.id === copy.id || !view.get('node', one.nodeId));
+  return (
+    users.length > 0 &&
+    users.every(({ service, data }) => {
+      const policy = policyOf(service);
+      if (isHostPath(volume) && policy === 'prefer') return true;
+      if (data.sharing === 'one' || policy === 'require') return false;
+      if (data.isScratch || isUnwritten(view, copy)) return true;
+      return (
+        policy === 'prefer' && !(service.spec?.mode?.$case === 'replicated' && isOnlyAndLeaving())
+      );
+    })
+  );
+}
+
+/** Returns the existing services that are bound to a copy and still mount it. */
+export function usersOf(
+  view: LocationView,
+  copy: VolumeLocation,
+): Readonly<{ service: Service; data: SlotData }>[] {
+  return servicesOf(view, copy).flatMap((service) => {
+    const slot = copy.bindings.find((one) => one.service === nameOf(service))?.slot || 1;
+    const data = slotData(service, service.spec?.task, slot).find(
+      (one) => one.name === copy.volume,
+    );
+    return data ? { service, data } : [];
+  });
+}
+
+/** Returns the services for which a copy is one of several, each on the node of some replicas. */
+export function replicaUsers(view: LocationView, copy: VolumeLocation): Service[] {
+  return usersOf(view, copy).flatMap(({ service, data }) =>
+    data.sharing === 'one' ? [] : service,
+  );
+}
+
+/** Reports whether a copy holds only temporary files, caches, logs or packages for all of its services. */
+export function isScratch(view: LocationView, copy: VolumeLocation): boolean {
+  const users = usersOf(view, copy);
+  return users.length > 0 && users.every(({ data }) => data.isScratch);
+}
+
+/** Reports whether no slot returns to a copy, as after a scale-down to one replica. Another copy can take its place. */
+export function isSpare(view: LocationView, copy: VolumeLocation): boolean {
+  const { bindings, move } = copy;
+  return bindings.every(({ slot }) => slot === 0) && !move && replicaUsers(view, copy).length === 0;
+}
+
+/** Reports whether the replicas of a service have data in several copies of one name, although they default to one copy. */
+export function isSpread(view: LocationView, service: Service): boolean {
+  const { spec } = service;
+  if (hasOneSlot(spec) || sharesOneCopy(spec?.labels)) return false;
+  const isUsed = (copy: VolumeLocation) =>
+    copy.bindings.some((one) => one.service === nameOf(service) && one.slot > 0) &&
+    !isUnwritten(view, copy);
+  return slotData(service, spec?.task, 1).some(
+    ({ name, sharing, isOfSlot, isScratch }) =>
+      sharing === 'one' &&
+      !isOfSlot &&
+      !isScratch &&
+      currentCopies(view, name).filter(isUsed).length > 1,
+  );
+}
+
+/** Returns the services of a service's placement group, including the service itself. One with several copies cannot join. */
+export function peersOf(view: LocationView, service: Service): Service[] {
+  const group = placementGroupOf(service);
+  if (group === undefined || isSpread(view, service)) return [service];
+  const others = view
+    .byKey('service', 'label', labelFilterKey(`${PLACE_GROUP_LABEL}=${group}`))
+    .filter((other) => other.id !== service.id && placementGroupOf(other) === group)
+    .filter((other) => stackOf(other) === stackOf(service) && !isSpread(view, other));
+  return [service, ...others.sort(byId)];
+}
+
+/** Returns the value of `shoal.place-volume` that applies. Replicas that have chosen separate copies do not wait for them. */
+export function policyOf({ spec }: Service): string {
+  const policy = placementOf(spec?.labels ?? {})?.volume ?? 'follow';
+  const failsOver = hasChosenSeparateCopies(spec?.labels) && !hasOneSlot(spec);
+  return policy === 'follow' && failsOver ? 'prefer' : policy;
+}
+
+export function canRunOn(view: LocationView, { spec }: Service, nodeId: string): boolean {
+  const node = view.get('node', nodeId);
+  const constraints = spec?.task?.placement?.constraints ?? [];
+  return node === undefined || meetsConstraints(parseConstraints(constraints), node);
+}
+
+export function nameOf({ spec }: Service): string {
+  return spec?.name ?? '';
+}
+
+/** Returns the copy that services continue with if they have to share one. That is a copy with data, and that of the lowest slot. */
+export function firstCopy(
+  view: LocationView,
+  services: readonly Service[],
+  copies: readonly VolumeLocation[],
+): VolumeLocation | undefined {
+  const names = services.map(nameOf);
+  const used = copies.filter((copy) => names.some((name) => isBoundTo(copy, name)));
+  return ranked(view, used, names)[0];
+}
+
+/** Sorts copies by how well they stand for the data of services. Without `services`, all bindings count. */
+function ranked(
+  view: LocationView,
+  copies: readonly VolumeLocation[],
+  services?: readonly string[],
+): VolumeLocation[] {
+  const rankOf = (copy: VolumeLocation) => {
+    const slots = copy.bindings.flatMap(({ service, slot }) =>
+      slot > 0 && (services?.includes(service) ?? true) ? slot : [],
+    );
+    const isEmpty =
+      isUnwritten(view, copy) || holdsNothing(view.get('node', copy.nodeId), copy.volume);
+    return [
+      Number(slots.length === 0),
+      Number(isEmpty),
+      Math.min(Number.MAX_SAFE_INTEGER, ...slots),
+    ];
+  };
+  return copies
+    .map((copy) => ({ copy, rank: rankOf(copy) }))
+    .sort((a, b) => a.rank.map((value, at) => value - (b.rank[at] ?? 0)).find(Boolean) ?? 0)
+    .map(({ copy }) => copy);
+}
+
+/**
+ * Returns the copy for a service that has not used the name. It is a copy that no service uses, as after a rename, or that of
+ * another service. A host path of another stack is unrelated.
+ */
+function joinedCopy(
+  view: LocationView,
+  service: Service,
+  copies: readonly VolumeLocation[],
+  homeId: string | undefined,
+): VolumeLocation | undefined {
+  const canJoin = (copy: VolumeLocation) => {
+    const { volume, nodeId } = copy;
+    const node = view.get('node', nodeId);
+    const users = usersOf(view, copy);
+    const isAllowed = canRunOn(view, service, nodeId);
+    if (isHostPath(volume))
+      return !!node && isAllowed && users.every((one) => stackOf(one.service) === stackOf(service));
+    if (users.length === 0) return true;
+    // The copy of other replicas is one of several, so the service does not wait for its node.
+    const isUsable = node !== undefined && !isDown(node) && !isDrained(node);
+    return policyOf(service) !== 'prefer' && isAllowed && (isUsable || !isLoose(view, copy));
+  };
+  const candidates = ranked(view, copies.filter(canJoin));
+  // One of the copies of several replicas is as good as another, and the one beside the slot's own data needs no move.
+  const isAtHome = (copy: VolumeLocation) =>
+    copy.nodeId === homeId && replicaUsers(view, copy).length > 0;
+  const isUsed = (copy: VolumeLocation) =>
+    usersOf(view, copy).length > 0 && copy.bindings.some(({ slot }) => slot > 0);
+  return candidates.find(isAtHome) ?? candidates.find(isUsed) ?? candidates[0];
+}
+
+/** Returns the node of a copy with data to which a slot is bound. */
+function homeOfSlot(view: LocationView, service: Service, slot: number): string | undefined {
+  return slotData(service, service.spec?.task, slot)
+    .flatMap(({ name, isScratch }) =>
+      isScratch ? [] : (boundCopy(view, service, slot, name) ?? []),
+    )
+    .find((copy) => copy.nodeId !== '' && !isUnwritten(view, copy))?.nodeId;
+}
+
+function stackOf({ spec }: Service): string | undefined {
+  return spec?.labels[STACK_LABEL];
+}

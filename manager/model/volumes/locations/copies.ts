@@ -1,0 +1,76 @@
+// Reads the records of copies from the store.
+import type { Node, Service, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
+import {
+  awaitsNode,
+  boundServices,
+  isBoundTo,
+  isLeftCopy,
+  leftCopiesAmong,
+} from '../../../../shared/model/volume/copy-records.ts';
+import { isWrittenOn, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
+import type { ReadView } from '../../../store/types.ts';
+
+export type LocationView = Pick<
+  ReadView,
+  'get' | 'all' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
+>;
+
+type View = Pick<LocationView, 'get' | 'byKey' | 'byName'>;
+
+/** Returns the current copies of a volume or a host path, sorted by id. */
+export function currentCopies(view: View, name: string): VolumeLocation[] {
+  return view.byKey('location', 'volume', name).toSorted(byId);
+}
+
+/** Returns the copies that a current copy has replaced, in any state. */
+export function formerCopies(view: View, { id }: Pick<VolumeLocation, 'id'>): VolumeLocation[] {
+  return view.byKey('location', 'current', id).toSorted(byId);
+}
+
+/** Returns the copies with data that tasks have left for a current copy, newest first. */
+export function leftCopies(view: View, current: Pick<VolumeLocation, 'id'>): VolumeLocation[] {
+  return leftCopiesAmong(formerCopies(view, current), current);
+}
+
+/** Reports whether no copy that a current one has replaced waits for its node or for an operator's choice. */
+export function isSettled(view: View, current: Pick<VolumeLocation, 'id'>): boolean {
+  return !formerCopies(view, current).some((one) => awaitsNode(one) || isLeftCopy(one));
+}
+
+/** Returns the copy to which a slot is bound. */
+export function boundCopy(
+  view: View,
+  service: Service,
+  slot: number,
+  name: string,
+): VolumeLocation | undefined {
+  const user = service.spec?.name ?? '';
+  return view.byKey('location', 'volume', name).find((copy) => isBoundTo(copy, user, slot));
+}
+
+/** Returns the existing services that are bound to a copy. */
+export function servicesOf(view: View, copy: VolumeLocation): Service[] {
+  return boundServices(copy).flatMap((name) => view.byName('service', name) ?? []);
+}
+
+/** Reports whether the last report of a copy's node shows that no task has written to it. */
+export function isUnwritten(view: View, { nodeId, volume, copyId }: VolumeLocation): boolean {
+  return unwrittenOn(view.get('node', nodeId), volume, copyId) !== undefined;
+}
+
+/** Reports whether a node has reported a write to its copy of a shipped bind or of an image's volume. */
+export function isWritten(view: View, { nodeId, volume, copyId }: VolumeLocation): boolean {
+  return isWrittenOn(view.get('node', nodeId), volume, copyId);
+}
+
+export function byId(a: Readonly<{ id: string }>, b: Readonly<{ id: string }>): number {
+  return a.id < b.id ? -1 : 1;
+}
+
+/** Reports whether a node's report of the volumes that tasks have written to has changed. */
+export function hasOtherWrites({ description }: Node, previous: Node | undefined): boolean {
+  const before = previous?.description;
+  const lists = (one: typeof before) => [one?.written, one?.unwritten, one?.fileServers];
+  return description !== before && !sameValue(lists(description), lists(before));
+}

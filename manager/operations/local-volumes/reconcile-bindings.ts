@@ -1,0 +1,94 @@
+// Changes the bindings of a service that no assignment changes.
+import {
+  CopyStart,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
+import { isOnFileServer } from '../../../shared/model/volume/file-servers.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
+import { bindOn, rebind } from '../../model/volumes/locations/assignment.ts';
+import { copyOf, nameOf } from '../../model/volumes/locations/bindings.ts';
+import { boundCopy } from '../../model/volumes/locations/copies.ts';
+import type { CopyDraft } from '../../model/volumes/locations/records.ts';
+import { dataSlotOf, slotCount, slotData } from '../../model/volumes/locations/slot-volumes.ts';
+import { isActive } from '../../model/volumes/locations/volume-set.ts';
+import { canStayApart } from '../../safety/home.ts';
+import type { ReadView } from '../../store/types.ts';
+
+/** `tasks` are all tasks of the service. */
+export function reconcileBindings(
+  view: ReadView,
+  draft: CopyDraft,
+  service: Service,
+  tasks: readonly Task[],
+): void {
+  const slots = Map.groupBy(tasks, dataSlotOf);
+  for (const [slot, ofSlot] of slots)
+    reconcileSlot(view, draft, service, slot, ofSlot.filter(isActive));
+  if (slots.size >= (slotCount(service.spec) || Number.POSITIVE_INFINITY))
+    freeRemovedSlots(view, draft, service, new Set(slots.keys()));
+}
+
+function reconcileSlot(
+  view: ReadView,
+  draft: CopyDraft,
+  service: Service,
+  slot: number,
+  active: readonly Task[],
+): void {
+  for (const task of active) {
+    const { nodeId, status } = task;
+    const node = view.get('node', nodeId);
+    const isAssigned = (status?.state ?? TaskState.NEW) >= TaskState.ASSIGNED;
+    if (isAssigned ? isDown(node) : !status?.err) continue;
+    for (const data of slotData(service, task.spec, slot)) {
+      const use = { service, slot, data };
+      const [own, wanted] = [
+        boundCopy(view, service, slot, data.name),
+        copyOf(view, service, slot, data),
+      ];
+      const isSettled = active.every((other) => other.nodeId === nodeId || isPreStart(other));
+      const isApart =
+        own &&
+        own.nodeId !== nodeId &&
+        isSettled &&
+        !isPreStart(task) &&
+        canStayApart(view, service, data, own);
+      if (isAssigned && (own === undefined || (isApart && wanted === own))) {
+        // The task was assigned while the service had no records, or the replacement that took its binding has failed.
+        const isRemote = isHostPath(data.name) && isOnFileServer(node, data.name);
+        if (!isRemote)
+          bindOn(view, draft, use, { nodeId, copyId: task.id, start: CopyStart.ADOPT });
+      } else if (wanted !== undefined && wanted !== own && draft.get(wanted.id)) {
+        // A move needs the binding of a task that waits for it, and a task that joins another copy stops for that binding.
+        rebind(view, draft, use, wanted);
+      }
+    }
+  }
+}
+
+/** Frees the copies of the slots that a scale-down has removed, so that any later slot can get them. */
+function freeRemovedSlots(
+  view: ReadView,
+  draft: CopyDraft,
+  service: Service,
+  slots: ReadonlySet<number>,
+): void {
+  const name = nameOf(service);
+  for (const { id } of view.byKey('location', 'service', name)) {
+    const copy = draft.get(id);
+    if (copy === undefined) continue;
+    const isShared = (slot: number) =>
+      slotData(service, service.spec?.task, slot).some(
+        (one) => one.name === copy.volume && !one.isOfSlot,
+      );
+    const kept = copy.bindings.filter(
+      (one) => one.service !== name || one.slot === 0 || slots.has(one.slot) || !isShared(one.slot),
+    );
+    if (kept.length < copy.bindings.length)
+      draft.bind(draft.update(copy, { bindings: kept }), { service: name, slot: 0 });
+  }
+}
