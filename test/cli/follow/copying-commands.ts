@@ -90,7 +90,7 @@ const LOST_RECORD = VolumeLocation.fromPartial({
   meta: {},
   volume: 'data',
   nodeId: LOST_NODE.id,
-  services: ['db'],
+  bindings: [{ service: 'db', slot: 1 }],
 });
 
 /** Writes the backups of a cluster that had one service with a local volume. */

@@ -44,7 +44,7 @@ const moving = (phase: MovePhase) => ({
       id: 'data-3',
       volume: 'data-3',
       nodeId: 'h3',
-      services: ['db'],
+      bindings: [{ service: 'db', slot: 3 }],
       move: { id: 'm', phase, toNodeId: 'h2' },
     }),
   ],

@@ -80,8 +80,8 @@ test('the record is forgotten once the user has removed the service and the volu
   t.is(record(world), undefined);
 });
 
-test('follow waits for a lost node, names the choices, and starts empty on request', async (t) => {
-  const { world, client } = await withDatabase({ labels: policy('follow') });
+test('a task waits for a lost node by default, names the choices, and starts empty on request', async (t) => {
+  const { world, client } = await withDatabase();
   await t.throwsAsync(client.changeLocation('empty', 'data'), { message: /on n1, which is up/ });
   world.host('n1').die();
   await world.run(60_000);
@@ -112,7 +112,7 @@ test('a restore on another node ends the wait, but does not replace data that is
 });
 
 test('prefer fails over, reports it, and returns to all old volumes with one request', async (t) => {
-  const { world, client } = await withDatabase({ data: ['data', 'wal'] });
+  const { world, client } = await withDatabase({ data: ['data', 'wal'], labels: policy('prefer') });
   const before = record(world);
   world.host('n1').die();
   const old = new Map(world.ledger.acknowledged);
@@ -138,7 +138,7 @@ test('prefer fails over, reports it, and returns to all old volumes with one req
 });
 
 test('a failover never uses the source of an earlier move', async (t) => {
-  const { world, client } = await withDatabase();
+  const { world, client } = await withDatabase({ labels: policy('prefer') });
   await client.drain('n2', 0);
   await client.changeLocation('move', 'data', 'n0');
   await world.run(5_000);
@@ -206,7 +206,11 @@ test('a drain stops a task in place if its constraints allow no other node', asy
 test('ignore has no record, and a volume that several replicas mount has no single current copy', async (t) => {
   const { world, client } = await withDatabase({ labels: policy('ignore') });
   world.ledger.untracked.add('data').add('cache');
-  await addService(client, 'many', { data: ['cache'], replicas: 3 });
+  await addService(client, 'many', {
+    data: ['cache'],
+    replicas: 3,
+    labels: { 'shoal.place-copies': 'per-node' },
+  });
   await client.drain('n1', 0);
   await world.run(5_000);
   const records = listVolumeLocations(world.store, { volume: '', nodeId: '' });
@@ -313,7 +317,8 @@ test('tasks that are replaced as their services become a group gather on one nod
 test('separate volumes with one name stay separate, and never share a node', async (t) => {
   const { world, client } = await start();
   world.ledger.untracked.add('data');
-  for (const name of ['a', 'b', 'c']) await addService(client, name, { data: ['data'] });
+  for (const name of ['a', 'b', 'c'])
+    await addService(client, name, { data: ['data'], labels: policy('prefer') });
   await world.run(3_000);
   const placement = () => ['a', 'b', 'c'].flatMap((name) => client.nodesOf(name));
   const before = placement();
@@ -501,7 +506,9 @@ test('a prune keeps the previous content of a volume that had no service', async
 test('a replacement keeps the data that a failover has left, and the content for a revert', async (t) => {
   const { world, client } = await start();
   world.ledger.untracked.add('data');
-  const [first = ''] = await client.start(serviceSpec('db', 'db:1', { data: ['data'] }));
+  const [first = ''] = await client.start(
+    serviceSpec('db', 'db:1', { data: ['data'], labels: policy('prefer') }),
+  );
   await world.run(1_000);
   world.host(first).die();
   await world.until('the failover', () => client.nodesOf('db').some((id) => id !== first));

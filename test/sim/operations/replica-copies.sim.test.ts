@@ -5,7 +5,7 @@ import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { Node, NodeAvailability } from '../../../shared/gen/shoal/v1/objects.ts';
+import { CopyState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { Client, STACK } from './client.ts';
@@ -14,8 +14,9 @@ import { restarted, type SpecOptions, serviceSpec, stackSpec } from './specs.ts'
 import { World } from './world/world.ts';
 
 const ONE_COPY = { 'shoal.place-copies': 'one' };
+const PER_NODE = { 'shoal.place-copies': 'per-node' };
 const AUTOSCALED = {
-  'shoal.place-volume': 'follow',
+  ...PER_NODE,
   'autoscale.min': '0',
   'autoscale.max': '4',
   'autoscale.http.url': 'http://queue.example.com',
@@ -60,7 +61,7 @@ class Site extends Client {
 
   async startWeb(options: SpecOptions): Promise<string> {
     const [first = ''] = await this.start(
-      serviceSpec('web', 'web:1', { data: ['uploads'], ...options }),
+      serviceSpec('web', 'web:1', { data: ['uploads'], labels: PER_NODE, ...options }),
     );
     await this.world.run(2_000);
     return first;
@@ -141,9 +142,7 @@ test('a drain leaves one of several copies, and the remedy activates its node', 
   const first = await site.startWeb({ replicas: 2 });
   await site.drainNode(first);
   t.is(site.nodes.length, 2);
-  t.like(listVolumeLocations(site.world.store, { volume: '', nodeId: first }), [
-    { isLeaving: false, isPerNode: true, services: ['web'] },
-  ]);
+  t.like(site.world.store.byKey('location', 'formerNode', first), [{ state: CopyState.LEFT }]);
   t.regex(site.problem.remedy ?? '', /"shoal node activate n\d" and "shoal volume use uploads/);
   await t.throwsAsync(site.use(first), { message: /accepts no tasks: run "shoal node activate/ });
   await site.activate(first);
@@ -152,7 +151,7 @@ test('a drain leaves one of several copies, and the remedy activates its node', 
   t.deepEqual(site.problem, {});
 });
 
-test('the report of a left copy follows its move', async (t) => {
+test('a left copy can be moved, and then be chosen', async (t) => {
   const site = await Site.open(t, 4);
   const first = await site.startWeb({ replicas: 2 });
   await site.drainNode(first);
@@ -161,7 +160,7 @@ test('the report of a left copy follows its move', async (t) => {
     control.changeVolumeLocation({ action: 'move', volume: 'uploads', node, fromNode: first }),
   );
   await site.world.run(15_000);
-  t.regex(site.problem.remedy ?? '', new RegExp(`^run "shoal volume use uploads ${node}"`));
+  t.true(site.uploads.holdersOf('uploads').includes(node));
   await site.use(node);
   t.true(site.nodes.includes(node));
 });
@@ -172,7 +171,7 @@ test('the choice of another copy gives up the one on a drained node', async (t) 
   await site.drainNode(first);
   t.true(isNeededCopy(site.world.store, 'uploads', first));
   await site.use(site.nodes[0] ?? '');
-  t.like(listVolumeLocations(site.world.store, { volume: '', nodeId: first }), [{ services: [] }]);
+  t.false(isNeededCopy(site.world.store, 'uploads', first));
   t.deepEqual(usesOfCopy(site.world.store, 'uploads', first), []);
   t.deepEqual(site.problem, {});
 });
@@ -186,12 +185,7 @@ test('the copy of a removed node does not keep a drain from moving the remaining
   await site.world.run(3_000);
   const [second = ''] = site.nodes;
   t.regex(site.problem.remedy ?? '', /was removed/);
-  t.like(
-    listVolumeLocations(site.world.store, { volume: '', nodeId: first }).filter(
-      ({ location }) => location?.nodeId === first,
-    ),
-    [{ services: [] }],
-  );
+  t.deepEqual(listVolumeLocations(site.world.store, { volume: '', nodeId: first }), []);
   await site.drainNode(second);
   t.false(site.copies.includes(second));
 });
@@ -321,30 +315,26 @@ test('the copy of a former replica does not block the drain of a single one', as
   t.notDeepEqual(site.nodes, [first]);
 });
 
-test('the last replica reports its own copy if it continues with that of the first', async (t) => {
+test('the last replica keeps its own copy', async (t) => {
   const site = await Site.open(t);
   await site.startWeb({ replicas: 3 });
+  const [, second] = site.nodes;
   await site.update('web', restarted);
   await site.world.run(300);
   await site.update('web', (spec) => withReplicas(spec, 1));
   await site.world.run(10_000);
   t.like(site.ready('web'), [{ slot: 2 }]);
-  t.regex(site.problem.cause ?? '', /volume uploads/);
+  t.deepEqual([site.nodes, site.problem], [[second], {}]);
 });
 
 test('copies without records are recorded where they are, and nothing moves', async (t) => {
   const site = await Site.open(t);
-  const first = await site.startWeb({ labels: AUTOSCALED });
-  const task = { placement: { constraints: [`node.id!=${first}`] } };
-  await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'], task }));
-  await site.load(0);
+  await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));
+  await site.world.run(2_000);
   const running = site.ready('api').map(({ id }) => id);
   const { store } = site.world;
-  const node = store.get('node', first);
-  const spec = { ...node?.spec, availability: NodeAvailability.DRAIN };
   const copies = [...store.all('location')].filter(({ volume }) => volume !== '');
   site.world.commit('restore', [
-    updateAction('node', Node.fromPartial({ ...node, spec })),
     ...copies.map(({ id }) => removeAction('location', id)),
     ...[...store.all('task')].map((one) =>
       updateAction('task', { ...one, localVolumes: undefined }),
@@ -352,7 +342,6 @@ test('copies without records are recorded where they are, and nothing moves', as
   ]);
   site.world.changeLeader();
   await site.world.run(20_000);
-  t.deepEqual(site.copies, [first]);
   t.deepEqual(
     site.world.store
       .byKey('location', 'volume', 'files')

@@ -9,7 +9,7 @@ import {
   bindVolumeName,
 } from '../../../shared/model/volume/derived-volumes.ts';
 import { startWorkers } from './scripts/moves.ts';
-import { FOLLOW, Steps } from './scripts/story.ts';
+import { Steps } from './scripts/story.ts';
 import { serviceSpec } from './specs.ts';
 
 const BIND = bindVolumeName('app', './conf');
@@ -18,7 +18,7 @@ const IMAGE = IMAGE_SOURCE.replace('{{.Task.Slot}}', '1');
 const COMPOSE = { [LIFECYCLE_LABEL]: 'compose' };
 
 /** Starts the service `web`. Its writes are not tracked, because the scenarios give up some of them. */
-async function start(volumes: readonly string[], labels: object = { ...FOLLOW, ...COMPOSE }) {
+async function start(volumes: readonly string[], labels: object = COMPOSE) {
   const world = await startWorkers();
   const steps = new Steps(world);
   const mounts = volumes.map((name) => ({
@@ -63,15 +63,15 @@ test('an unwritten file fails over without an alert, and its old copy becomes ou
   t.true(await failsOver());
   t.deepEqual(notices(), [false, false]);
   await repair();
-  t.deepEqual([notices(), record()?.cleanups], [[false, false], []]);
+  t.deepEqual([notices(), world.store.byKey('location', 'current', BIND)], [[false, false], []]);
   t.is(host.disk.volumes.get(BIND)?.movedTo, record()?.nodeName);
 });
 
-test('an unwritten directory fails over with an alert, which ends if it was still unwritten', async (t) => {
+test('an unwritten directory fails over without an alert', async (t) => {
   const { report, failsOver, repair, notices } = await start([BIND]);
   await report(true);
   t.true(await failsOver());
-  t.deepEqual(notices(), [true, true]);
+  t.deepEqual(notices(), [false, false]);
   await repair();
   t.deepEqual(notices(), [false, false]);
 });
@@ -90,10 +90,9 @@ test('a write after the last report is listed as left when the node returns', as
 test('a task waits unless the last report covers its copy and all of its data', async (t) => {
   t.false(await (await start([BIND])).failsOver(), 'no report');
   const cases = [
-    [[BIND], { ...FOLLOW, ...COMPOSE }, 'an earlier copy'],
-    [[BIND, 'rows'], { ...FOLLOW, ...COMPOSE }, undefined],
+    [[BIND], COMPOSE, 'an earlier copy'],
+    [[BIND, 'rows'], COMPOSE, undefined],
     [[BIND], { 'shoal.place-volume': 'require', ...COMPOSE }, undefined],
-    [[BIND], FOLLOW, undefined],
   ] as const;
   for (const [volumes, labels, copyId] of cases) {
     const { report, failsOver } = await start(volumes, labels);
@@ -102,15 +101,14 @@ test('a task waits unless the last report covers its copy and all of its data', 
   }
 });
 
-test("an image's volume fails over with an alert, unless the user has asked to wait", async (t) => {
+test("a task waits for its image's volume, unless the user has chosen to fail over", async (t) => {
   const beside = await start([BIND, IMAGE]);
   await beside.report(false);
-  t.true(await beside.failsOver());
-  await beside.repair();
-  t.deepEqual(beside.notices(), [true, true]);
-  t.true(await (await start([IMAGE], COMPOSE)).failsOver());
+  t.false(await beside.failsOver());
   t.false(await (await start([IMAGE])).failsOver());
-  t.false(await (await start([IMAGE, 'rows'])).failsOver());
+  const chosen = await start([IMAGE], { ...COMPOSE, 'shoal.place-volume': 'prefer' });
+  t.true(await chosen.failsOver());
+  t.deepEqual(chosen.notices(), [true, true]);
 });
 
 test('a reboot moves an unwritten volume, also if its task writes while it stops', async (t) => {

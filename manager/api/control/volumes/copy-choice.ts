@@ -180,6 +180,26 @@ export function useNoCopy(
   return copies.map((one) => draft.relocate(one, { nodeId: '', copyId, start }, 'abandon'));
 }
 
+/** If replicas have left a separate copy on the selected node, makes it one of their idle copies again, and returns it. */
+export function leftOfReplicas(
+  view: ReadView,
+  draft: CopyDraft,
+  { volume, fromNode, copyId }: Choice,
+): VolumeLocation | undefined {
+  const left = draft
+    .all(volume)
+    .find((one) => isLeft(one) && [one.nodeId, one.nodeName].includes(fromNode));
+  const users = left ? separateUsers(view, volume) : [];
+  if (left === undefined || users.length === 0) return undefined;
+  return adoptedCopy(
+    view,
+    draft,
+    volume,
+    { nodeId: left.nodeId, copyId, start: CopyStart.ADOPT },
+    users,
+  );
+}
+
 /** Returns the services whose replicas have the copy of their node, unless a service has only one copy of the volume. */
 function separateUsers(view: ReadView, volume: string): Service[] {
   const isOwned = currentCopies(view, volume).some((copy) =>

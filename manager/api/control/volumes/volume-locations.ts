@@ -45,7 +45,13 @@ import { lossReason } from '../../../safety/home.ts';
 import { mountsSource, reinstated } from '../../../safety/retired-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
-import { selectedCopy, useCopy, useNoCopy, useRestoredCopy } from './copy-choice.ts';
+import {
+  leftOfReplicas,
+  selectedCopy,
+  useCopy,
+  useNoCopy,
+  useRestoredCopy,
+} from './copy-choice.ts';
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -128,11 +134,12 @@ function changesOf(
   if (action === 'empty') return useNoCopy(view, draft, choice, isRetired);
   if (action !== 'move' && action !== 'cancel')
     throw invalid(`unknown action ${JSON.stringify(action)}`);
-  const location = selectedCopy(view, choice);
+  const left = action === 'move' ? leftOfReplicas(view, draft, choice) : undefined;
+  const location = left ?? selectedCopy(view, choice);
   if (location === undefined) throw precondition(`no service has used a local volume ${volume}`);
   if (action === 'move') {
     const to = find(view, 'node', request.node);
-    const set = setForMove(view, location);
+    const set = left ? setOfLocation(view, left) : setForMove(view, location);
     return requested(view, set, to, id, request.allowDowntime === true).map((one) =>
       draft.update(one, one),
     );

@@ -221,11 +221,11 @@ function joinedCopy(
     return policyOf(service) !== 'prefer' && isAllowed && (isUsable || !isLoose(view, copy));
   };
   const candidates = ranked(view, copies.filter(canJoin));
-  // One of the copies of several replicas is as good as another, and the one beside the slot's own data needs no move.
-  const isAtHome = (copy: VolumeLocation) =>
-    copy.nodeId === homeId && replicaUsers(view, copy).length > 0;
   const isUsed = (copy: VolumeLocation) =>
     usersOf(view, copy).length > 0 && copy.bindings.some(({ slot }) => slot > 0);
+  // One of the copies of several replicas is as good as another, and the one beside the slot's own data needs no move.
+  const isAtHome = (copy: VolumeLocation) =>
+    copy.nodeId === homeId && (replicaUsers(view, copy).length > 0 || !candidates.some(isUsed));
   return candidates.find(isAtHome) ?? candidates.find(isUsed) ?? candidates[0];
 }
 

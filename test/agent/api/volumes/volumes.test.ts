@@ -6,6 +6,7 @@ import { openVolumeBackup } from '../../../../shared/backups/io/volume-backup.ts
 import type { VolumeHealth } from '../../../../shared/docker/api/volume-overview.ts';
 import {
   CopyStart,
+  CopyState,
   NodeState,
   Volume,
   VolumeClaim,
@@ -110,7 +111,7 @@ test('the overview distinguishes the current copy of a local volume from the oth
       .join(', ');
   t.is(listed(), 'a, b (outdated), c, d');
   t.is(
-    listed({ nodeId: 'a', left: [{ nodeId: 'c', nodeName: 'c' }] }),
+    listed({ nodeId: 'a' }, { nodeId: 'c', state: CopyState.LEFT }),
     'a (current), b (outdated), c (left behind), d (not current)',
   );
   t.regex(listed({ nodeId: 'e', nodeName: 'e' }), /^a \(not current\).*e \(current\)$/);

@@ -20,11 +20,19 @@ const serviceOf = (name: string, replicas: number, volumes: string[]) =>
     },
   });
 
+const copyOf = (volume: string, nodeId: string, service: string, slot: number) =>
+  VolumeLocation.fromPartial({
+    id: `${volume} on ${nodeId}`,
+    volume,
+    nodeId,
+    bindings: [{ service, slot }],
+  });
+
 for (const [replicasOn, expected] of [
-  ['ab', ['own']],
-  ['ac', ['own', 'shared']],
+  ['ab', ['own on b', 'shared on b']],
+  ['ac', ['own on b', 'shared on a']],
 ] as const) {
-  test(`a service on b that shares a volume with replicas on ${replicasOn} has the records ${expected}`, async (t) => {
+  test(`a service on b that shares a volume with replicas on ${replicasOn} has the copies ${expected}`, async (t) => {
     const [scaled, single] = [
       serviceOf('scaled', 2, ['shared']),
       serviceOf('single', 1, ['own', 'shared']),
@@ -36,13 +44,8 @@ for (const [replicasOn, expected] of [
       service: [scaled, single],
       task: [...replicasOn].map((nodeId, at) => taskOf(scaled, { nodeId, slot: at + 1, status })),
       location: [
-        VolumeLocation.fromPartial({
-          id: 'shared',
-          volume: 'shared',
-          nodeId: 'a',
-          services: ['scaled'],
-        }),
-        VolumeLocation.fromPartial({ id: 'own', volume: 'own', nodeId: 'b', services: ['single'] }),
+        ...[...replicasOn].map((nodeId, at) => copyOf('shared', nodeId, 'scaled', at + 1)),
+        copyOf('own', 'b', 'single', 1),
       ],
     });
     const { locations = [] } = setOfTask(store, single, taskOf(single)) ?? {};

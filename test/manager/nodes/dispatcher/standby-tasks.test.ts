@@ -35,7 +35,7 @@ test('only the destination of a volume move stands by for the task of that volum
     id: 'data-1',
     volume: 'data-1',
     nodeId: 'h1',
-    services: ['db'],
+    bindings: [{ service: 'db', slot: 1 }],
     move,
   });
   const store = storeOf({ service: [service], task: readyOn(service), location: [location] });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { runRecorder } from '../../../../manager/operations/local-volumes/recorder.ts';
-import { updateAction } from '../../../../manager/store/tables.ts';
+import { removeAction } from '../../../../manager/store/tables.ts';
 import {
   CopyStart,
   type Task,
@@ -11,7 +11,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 
-test('a service that scales down to one replica gets the record of its remaining slot only', async (t) => {
+test('running tasks are bound to the copies of their nodes, and a removed slot frees its copy', async (t) => {
   const mounts = [{ type: 'volume', source: 'data', target: '/data' }];
   const service = serviceFixture({ spec: { task: { container: { image: 'db', mounts } } } });
   const tasks = [1, 2].map((slot) =>
@@ -28,17 +28,23 @@ test('a service that scales down to one replica gets the record of its remaining
   const stop = new AbortController();
   const ended = runRecorder({ ...fixture, log: silentLog }, stop.signal);
   const records = () =>
-    [...store.sorted('location', ({ identity }) => !identity)].map(({ nodeId, left }) => [
+    [...store.sorted('location', ({ identity }) => !identity)].map(({ nodeId, bindings }) => [
       nodeId,
-      left,
+      bindings.map(({ slot }) => slot),
     ]);
   await fixture.clock.advance(1_000);
-  t.deepEqual(records(), []);
+  t.deepEqual(records(), [
+    ['n1', [1]],
+    ['n2', [2]],
+  ]);
 
   const surplus = store.get('task', tasks[1]?.id ?? '') as Task;
-  await writer.write([updateAction('task', { ...surplus, desiredState: TaskState.REMOVE })]);
+  await writer.write([removeAction('task', surplus.id)]);
   await fixture.clock.advance(1_000);
-  t.deepEqual(records(), [['n1', []]]);
+  t.deepEqual(records(), [
+    ['n1', [1]],
+    ['n2', [0]],
+  ]);
   stop.abort();
   await ended;
 });
@@ -59,7 +65,7 @@ async function ownersAfterMounting(nodesWithCopy: readonly string[]): Promise<ob
       meta: {},
       volume,
       nodeId,
-      services,
+      bindings: services.map((service) => ({ service, slot: 1 })),
       start: CopyStart.KEEP,
     });
   const stopped = {
@@ -83,9 +89,9 @@ async function ownersAfterMounting(nodesWithCopy: readonly string[]): Promise<ob
   stop.abort();
   await ended;
   return Object.fromEntries(
-    [...fixture.store.sorted('location', ({ identity }) => !identity)].map(({ id, services }) => [
+    [...fixture.store.sorted('location', ({ identity }) => !identity)].map(({ id, bindings }) => [
       id,
-      services,
+      bindings.map(({ service }) => service),
     ]),
   );
 }
@@ -95,5 +101,9 @@ test('a pending task takes over an unused volume on another node, so that a move
 });
 
 test('a task needs no copy of another node if its own node has an unused one', async (t) => {
-  t.deepEqual(Object.values(await ownersAfterMounting(['n0', 'n1'])).flat(), ['db']);
+  t.deepEqual(await ownersAfterMounting(['n0', 'n1']), {
+    'own/n1': ['db'],
+    'found/n0': [],
+    'found/n1': ['db'],
+  });
 });

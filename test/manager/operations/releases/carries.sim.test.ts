@@ -164,10 +164,10 @@ test('the copies of several replicas get records, so that a single replica can u
   const records = world.store.byKey('location', 'volume', 'new');
   const expected = world
     .history()[0]
-    ?.carries.map(({ id, nodeId, to }) => [nodeId, id, to?.slot === 1 ? ['shop_db'] : []]);
+    ?.carries.map(({ id, nodeId, to }) => [nodeId, id, [{ service: 'shop_db', slot: to?.slot }]]);
   t.is(records.length, 2);
   t.deepEqual(
-    records.map(({ nodeId, copyId, services }) => [nodeId, copyId, services]).sort(),
+    records.map(({ nodeId, copyId, bindings }) => [nodeId, copyId, bindings]).sort(),
     expected?.sort(),
   );
   t.is(files.writes.size, 4);

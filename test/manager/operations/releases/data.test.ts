@@ -87,7 +87,9 @@ test('a renamed service starts on the node of its volume', async (t) => {
   await world.deploy([writer('postgres', 'data')]);
   t.like(taskOf(world, 'postgres'), { nodeId });
   t.is(taskOf(world, 'postgres')?.localVolumes?.uses[0]?.copyId, localVolumes?.uses[0]?.copyId);
-  t.deepEqual(world.store.get('location', 'data')?.services, ['shop_postgres']);
+  t.deepEqual(world.store.get('location', 'data')?.bindings, [
+    { service: 'shop_postgres', slot: 1 },
+  ]);
 });
 
 test('an undo returns the volume, also after a new leader and a superseded renaming', async (t) => {

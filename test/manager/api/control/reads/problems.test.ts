@@ -33,7 +33,10 @@ async function cluster() {
       serviceFixture({ id, spec: { name: `${id}_web`, labels: labelsOf(id) } }),
     ),
     location: TEAMS.map((team) =>
-      VolumeLocation.fromPartial({ id: `data-of-${team}`, services: [`${team}_web`] }),
+      VolumeLocation.fromPartial({
+        id: `data-of-${team}`,
+        bindings: [{ service: `${team}_web`, slot: 1 }],
+      }),
     ),
     alert: ALL.map((id) => {
       const [kind = '', subjectId = ''] = id.split('/');
