@@ -246,6 +246,10 @@ function* unfinishedWork({ store }: World, { client }: Operator): Generator<stri
   for (const service of store.sorted('service'))
     if (isUpdating(service))
       yield `the update of ${service.spec?.name} does not end: ${service.updateStatus?.message}`;
+  yield* unfinishedMoves(store);
+}
+
+export function* unfinishedMoves(store: World['store']): Generator<string> {
   for (const { volume, move, cleanups } of store.sorted('location')) {
     if (move !== undefined) yield `the move of ${volume} does not end: ${move.problem}`;
     if (cleanups.length > 0) yield `the move of ${volume} is not cleaned up`;

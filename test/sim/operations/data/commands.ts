@@ -6,35 +6,47 @@ import { replicasOf, withReplicas } from '../../../../shared/model/service/repli
 import { STACK } from '../client.ts';
 import { isDrained } from '../oracle/facts.ts';
 import { restarted } from '../specs.ts';
-import { PATH_NODE, type Project, specsOf } from './project.ts';
+import { CHOICES, IMAGE_VOLUME, PATH_NODE, type Project, sourceIn, WEB_REPLICAS } from './project.ts';
 import type { Session } from './session.ts';
 
 type Command = (session: Session) => Promise<unknown> | undefined;
 
-export const WEB = `${STACK}_web`;
-export const WEB_REPLICAS = ['autoscaled', 'autoscaled', 1, 2, 3] as const;
 const { ACTIVE, PAUSE } = NodeAvailability;
-const UPLOADS = `${STACK}_uploads`;
 const unchanged = <T>(spec: T) => spec;
 
-const anyService = (it: Session) => (it.world.random.chance(0.8) ? it.database() : WEB);
+const anyService = (it: Session) => (it.world.random.chance(0.8) ? it.database() : it.web);
 const anyNode = ({ world }: Session) => world.random.pick(world.members).id;
 /** Prefers a node with a task, because operations on the others meet no data. */
 const dataNode = (it: Session) =>
   (it.world.random.chance(0.7) &&
-    it.nodesOf(it.world.random.chance(0.5) ? WEB : it.database())[0]) ||
+    it.nodesOf(it.world.random.chance(0.5) ? it.web : it.database())[0]) ||
   anyNode(it);
 
 function renamed(it: Session): Partial<Project> {
   const { random } = it.world;
-  const { sources, isPinned, version } = it.project;
-  const source = it.newName(isPinned && random.chance(0.5) ? '/srv/pgdata' : 'data');
+  const { sources, version } = it.project;
+  const hasPaths = it.deployed.some((one) => Object.values(one.sources)[0]?.startsWith('/'));
+  const source = it.newName(hasPaths && random.chance(0.5) ? '/srv/pgdata' : 'data');
   return {
     sources: { ...sources, [random.pick(Object.keys(sources))]: source },
     version: version + 1,
     isBroken: random.chance(0.25),
   };
 }
+
+/** Returns the file with a new name for a service, which keeps its storage. */
+function withRenamedService(it: Session): Partial<Project> {
+  const { sources, web } = it.project;
+  const [key, source] = it.world.random.pick(Object.entries(sources));
+  // As in Compose, the volume of an image belongs to the name of its service.
+  if (source.startsWith(IMAGE_VOLUME) || it.world.random.chance(0.5))
+    return { web: { ...web, key: it.newName('web') } };
+  const { [key]: _, ...others } = sources;
+  return { sources: { ...others, [it.newName('pg')]: source } };
+}
+
+const uploadsOf = (it: Session) =>
+  sourceIn(STACK, it.project.web.sources[0] ?? '').replace('{{.Task.Slot}}', '1');
 
 function replace(it: Session, content: (volume: string) => object) {
   const volume = it.sourceOf(it.database());
@@ -53,7 +65,7 @@ async function burst({ world }: Session): Promise<void> {
 
 function scaleWeb(it: Session): Promise<void> {
   const replicas = it.world.random.between(0, 4);
-  return it.change(WEB, (spec) => withReplicas(spec, replicas));
+  return it.change(it.web, (spec) => withReplicas(spec, replicas));
 }
 
 export const COMMANDS = {
@@ -71,22 +83,24 @@ export const COMMANDS = {
   'deploy with or without a group': (it) => it.deployFile({ isGrouped: !it.project.isGrouped }),
   'deploy another replica count': (it) =>
     it.deployWeb({ replicas: it.world.random.pick(WEB_REPLICAS) }),
-  'deploy with or without x-copies': (it) =>
-    it.deployWeb({ sharesOneCopy: !it.project.web.sharesOneCopy }),
-  'deploy with or without another mount': (it) =>
+  'deploy with or without an explicit choice': (it) =>
     it.deployWeb({
-      volumes: it.project.web.volumes.length > 1 ? ['uploads'] : ['uploads', 'media'],
+      choice: it.project.web.choice === 'default' ? it.world.random.pick(CHOICES) : 'default',
     }),
+  'deploy with or without another mount'(it) {
+    const [first = '', second] = it.project.web.sources;
+    const added = it.world.random.pick(['media', 'media', '/srv/media', `${IMAGE_VOLUME}media`]);
+    return it.deployWeb({ sources: second === undefined ? [first, added] : [first] });
+  },
+  'deploy with or without a worker': (it) => it.deployWeb({ hasWorker: !it.project.web.hasWorker }),
+  'deploy a renamed service': (it) => it.deployFile(withRenamedService(it)),
   'deploy with or without an external network': (it) =>
     it.deployWeb({ hasExternalNetwork: !it.project.web.hasExternalNetwork }),
   rollback: (it) => it.rollBackStack({}),
   'rollback --keep-data': (it) => it.rollBackStack({ keepData: true }),
   'rollback --allow-destructive': (it) => it.rollBackStack({ allowDestructive: true }),
   'stack cancel': (it) => it.callReleases((api) => api.cancel({ stack: STACK })),
-  async 'docker stack deploy'(it) {
-    for (const spec of specsOf(it.world.random.pick(it.deployed), STACK, true))
-      await (it.service(spec.name) ? it.change(spec.name, () => spec) : it.add(spec));
-  },
+  'docker stack deploy': (it) => it.deployByDocker(it.world.random.pick(it.deployed)),
   'service rollback': (it) => it.change(anyService(it), unchanged, { rollback: true }),
   restart: (it) => it.change(anyService(it), restarted),
   'scale to 0': (it) => it.change(it.database(), (spec) => withReplicas(spec, 0)),
@@ -99,7 +113,7 @@ export const COMMANDS = {
   },
   'scale the web server': scaleWeb,
   'autoscale a database': (it) =>
-    it.change(it.database(), (spec) => ({ ...spec, autoscale: it.service(WEB)?.spec?.autoscale })),
+    it.change(it.database(), (spec) => ({ ...spec, autoscale: it.service(it.web)?.spec?.autoscale })),
   async 'sleep and wake'({ world }) {
     world.outside.queueLength = 0;
     await world.run(world.random.pick([5_000, 20_000]));
@@ -159,25 +173,28 @@ export const COMMANDS = {
     await world.run(world.random.pick([0, 30_000]));
   },
   async 'volume move of uploads'(it) {
-    const holders = it.uploads.holdersOf(UPLOADS);
+    const volume = uploadsOf(it);
+    const holders = it.uploads.holdersOf(volume);
     if (holders.length === 0) return;
     const fromNode = it.world.random.pick(holders);
-    const request = { action: 'move', volume: UPLOADS, node: anyNode(it), fromNode };
+    const request = { action: 'move', volume, node: anyNode(it), fromNode };
     await it.call((control) => control.changeVolumeLocation(request));
   },
   async 'volume use of uploads'(it) {
     const { world } = it;
-    const holders = it.uploads.holdersOf(UPLOADS);
+    const volume = uploadsOf(it);
+    const holders = it.uploads.holdersOf(volume);
     if (holders.length === 0) return;
     const nodeId = world.random.pick(holders);
     await it.activate(nodeId);
-    await it.changeLocation('use', UPLOADS, nodeId);
-    const chosen = it.uploads.choose(WEB, UPLOADS, nodeId);
+    await it.changeLocation('use', volume, nodeId);
+    it.uploads.choose(volume, nodeId);
+    const { lastWrite = 0 } = world.host(nodeId).disk.volumes.get(volume) ?? {};
     if (world.hasFaults || isOpen(it.plan)) return;
     const isDone = () =>
-      it.nodesOf(WEB).some((id) => id === nodeId || id === chosen?.nodeId) ||
-      !replicasOf(it.service(WEB)?.spec);
-    await world.until(`${WEB} to return to ${nodeId}`, isDone, 60_000);
+      it.nodesOf(it.web).some((id) => world.lineage.includes(world.host(id).disk.volumes.get(volume), lastWrite)) ||
+      !replicasOf(it.service(it.web)?.spec);
+    await world.until(`${it.web} to return to ${nodeId}`, isDone, 60_000);
   },
   'volume move': (it) =>
     it.changeLocation('move', it.sourceOf(it.database()) || 'none', anyNode(it)),
@@ -201,6 +218,8 @@ export const COMMANDS = {
     const mounted = [...store.all('service')]
       .flatMap(({ spec }) => spec?.task?.container?.mounts ?? [])
       .map(({ source }) => source);
+    const isMounted = (name: string) =>
+      mounted.includes(name) || mounted.includes(name.replace(/\d+$/, '{{.Task.Slot}}'));
     for (const { id, disk, tasks } of members.filter(({ isConnected }) => isConnected)) {
       for (const [name, copy] of disk.volumes) {
         if (
@@ -211,9 +230,9 @@ export const COMMANDS = {
           continue;
         disk.volumes.delete(name);
         it.world.journal.note(id, `prunes ${name}`);
-        it.uploads.forget(copy.lastWrite, mounted.includes(name));
+        it.uploads.forget(copy.lastWrite, isMounted(name));
         // The command is documented to delete the volumes that no service uses.
-        if (!mounted.includes(name)) it.writes.forget(name, copy.lastWrite, mounted);
+        if (!isMounted(name)) it.writes.forget(name, copy.lastWrite, mounted);
       }
     }
   },

@@ -1,40 +1,45 @@
 // One run of the search for lost data. It draws commands from the list of everything that changes services, tasks or volumes.
 import { isRunning } from '../../../../manager/model/services/releases.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
+import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isOpenPhase } from '../../../../shared/model/volume/replacement.ts';
 import { STATE_CHANGES } from '../../../inventory/state-changes.ts';
+import { STACK } from '../client.ts';
+import { dataAlertRule } from '../oracle/data-alerts.ts';
+import { isDrained } from '../oracle/facts.ts';
+import { unfinishedMoves } from '../settle.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
-import { COMMANDS, type CommandName, WEB, WEB_REPLICAS } from './commands.ts';
-import { EXTERNAL_NETWORK } from './project.ts';
+import { COMMANDS, type CommandName } from './commands.ts';
+import { drawProject, EXTERNAL_NETWORK, PROXY } from './project.ts';
 import { Session } from './session.ts';
 
 const STEPS = 14;
 const PAUSES_MS = [0, 300, 1_500, 6_000, 12_000];
+/** With the lower chances, many copies are empty, and first writes meet faults. */
+const WRITE_CHANCES = [1, 1, 0.2, 0.02, 0.005];
+const PROXY_SERVICE = `${STACK}_${PROXY}`;
+/** Time for an election, for the detection of a lost node, and for the start of a task. */
+const FAILOVER_MS = 15_000;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
 export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
-  const world = await World.start({ seed, code, managers: 3, workers: 2, taskHistoryLimit: 2 });
-  const { random } = world;
-  const isPinned = seed % 4 === 0;
-  const names = seed % 4 === 1 ? ['db1', 'db2', 'db3'] : ['db'];
-  const sources = Object.fromEntries(names.map((name) => [name, isPinned ? `/srv/${name}` : name]));
-  const flags = { isBroken: false, isPinned, isReplicated: false, isGrouped: false };
-  const web = {
-    replicas: random.pick(WEB_REPLICAS),
-    sharesOneCopy: random.chance(0.35),
-    volumes: ['uploads'],
-    hasExternalNetwork: false,
-  };
-  const session = new Session(world, { sources, version: 1, web, ...flags });
+  const cluster = { managers: 3, workers: 2, taskHistoryLimit: 2, reportsStorage: true };
+  const world = await World.start({ seed, code, ...cluster });
+  const { random, journal } = world;
+  const session = new Session(world, drawProject(random));
+  session.writeChance = random.pick(WRITE_CHANCES);
+  journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
+  world.observers.push(dataAlertRule(world, (service) => service.endsWith(`_${PROXY}`)));
   return await outcomeOf(world, async () => {
     world.outside.queueLength = 1;
     await session.create('network', { name: EXTERNAL_NETWORK, driver: 'overlay' });
     await session.deployFile({});
     await world.until('the first release', () => !session.isReleasing);
+    if (session.project.isOfDocker) await world.run(3_000);
     // A run repeats a few commands, so that the same two often meet.
     const favored = random.shuffled(DRAWN).slice(0, 5);
     world.hasFaults = seed % 3 === 0;
@@ -66,21 +71,33 @@ async function disturb(session: Session): Promise<void> {
   const { world } = session;
   const { random } = world;
   if (random.chance(0.25)) return world.changeLeader();
-  const service = random.chance(0.5) ? WEB : session.database();
+  const service = random.pick([session.web, session.web, session.database(), session.database(), PROXY_SERVICE]);
   // Without two of its three managers, the cluster has no leader.
   const hosts = random.chance(0.2)
     ? random.shuffled(world.managers).slice(0, 2)
     : [world.host(session.nodesOf(service)[0] ?? random.pick(world.members).id)];
+  const mustFailOver = hosts.length === 1 && isProxyFree(session);
   for (const host of hosts) {
     if (random.chance(0.5)) host.die();
     else host.partition();
   }
   world.journal.count(hosts.length > 1 ? 'outages of the managers' : 'outages of a host');
-  await world.run(random.pick([1_000, 15_000]));
+  const outageMs = random.pick([1_000, FAILOVER_MS]);
+  await world.run(outageMs);
+  if (mustFailOver && outageMs === FAILOVER_MS && session.nodesOf(PROXY_SERVICE).length === 0)
+    world.fail('progress', `${PROXY_SERVICE} has no data, but has not failed over`);
   for (const host of hosts) host.repair();
 }
 
-/** Lets every service start, so that the oracle sees its data. A service that does not start must have a problem. */
+/** Reports whether the proxy runs, and neither a release nor the operator keeps it from moving. */
+function isProxyFree(session: Session): boolean {
+  const [task] = session.ready(PROXY_SERVICE);
+  if (task === undefined || session.isReleasing || isOpen(session.plan)) return false;
+  const { store, members } = session.world;
+  return members.every(({ id, isConnected }) => isConnected && !isDrained(store.get('node', id)));
+}
+
+/** Lets every service start, so that the oracles see its data. If a problem keeps a service waiting, the user follows its remedy. */
 async function settle(session: Session): Promise<void> {
   const { world } = session;
   const { store } = world;
@@ -94,21 +111,26 @@ async function settle(session: Session): Promise<void> {
     40 * 60_000,
     1_000,
   );
-  for (const { spec } of [...store.sorted('service')]) {
-    const name = spec?.name ?? '';
-    const isBroken = spec?.task?.container?.image.includes('bad');
-    if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
-    const hasProblem = () =>
-      [...store.all('alert')].some(({ subjectName }) => subjectName === name);
-    await world.until(
-      `${name} to run`,
-      () => isBroken || session.ready(name).length > 0 || hasProblem(),
-      600_000,
-      500,
-    );
-  }
+  for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
+  await world.until('the moves to end', () => [...unfinishedMoves(store)].length === 0, 600_000, 1_000);
   await world.run(2_000);
   session.checkStored();
-  await world.reaches(() => !session.uploads.hasUnreported, 60_000, 1_000);
-  session.uploads.checkReported();
+  await session.uploads.checkVisible();
+}
+
+async function start(session: Session, { name, ...spec }: ServiceSpec): Promise<void> {
+  const { world } = session;
+  if (spec.task?.container?.image.includes('bad')) return;
+  if (replicasOf({ name, ...spec }) === 0) await session.change(name, (live) => withReplicas(live, 1));
+  const problemOf = (...kinds: string[]) =>
+    [...world.store.all('alert')].find(
+      ({ kind, subjectName }) => subjectName === name && kinds.includes(kind),
+    );
+  const isComplete = () => {
+    const { spec } = session.service(name) ?? {};
+    const nodes = spec?.task?.placement?.maxReplicasPerNode ? world.members.length : Infinity;
+    return session.ready(name).length >= Math.min(replicasOf(spec) ?? 1, nodes);
+  };
+  const isWaiting = () => problemOf('data-unavailable') !== undefined;
+  await world.until(`${name} to run`, () => isComplete() || isWaiting(), 400_000, 500);
 }

@@ -5,12 +5,15 @@ import {
   type Release,
   type ServiceSpec,
   StoreObject,
+  type Task,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { Client, type DeployOptions, STACK } from '../client.ts';
+import { SlotData } from '../oracle/slot-data.ts';
+import type { Machine } from '../world/environment.ts';
+import { storageNames } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
-import { type Project, sourceIn, specsOf, WEB_IMAGE, type Web } from './project.ts';
-import { Uploads } from './uploads.ts';
+import { isScratch, type Project, sourceIn, specsOf, WEB_IMAGE, type Web, WORKER_IMAGE } from './project.ts';
 import { sourceOf, Writes } from './writes.ts';
 
 export const STACKS = [STACK, 'staging'] as const;
@@ -21,7 +24,9 @@ type Request = Readonly<{ isDestructive: boolean; project?: Project }>;
 export class Session extends Client {
   readonly world: World;
   readonly writes: Writes;
-  readonly uploads: Uploads;
+  readonly uploads: SlotData;
+  /** The chance with which a web server or a worker writes to a mount, at its start, at each heartbeat and at its exit. */
+  writeChance = 1;
   project: Project;
   /** The files whose deployment has succeeded. */
   readonly deployed: Project[] = [];
@@ -37,9 +42,8 @@ export class Session extends Client {
     this.world = world;
     this.project = project;
     this.writes = new Writes(world);
-    this.uploads = new Uploads(world);
-    world.ledger.write = (host, task) =>
-      (task.spec?.container?.image === WEB_IMAGE ? this.uploads : this.writes).write(host, task);
+    this.uploads = new SlotData(world);
+    world.ledger.write = (host, task) => this.#write(host, task);
     world.observers.push({ committed: (batch) => this.#read(batch) });
   }
 
@@ -53,6 +57,12 @@ export class Session extends Client {
     return `${STACK}_${this.world.random.pick(Object.keys(this.project.sources))}`;
   }
 
+  /** The name of the web server of the main stack. */
+  get web(): string {
+    const names = [this.project, ...this.deployed].map(({ web }) => `${STACK}_${web.key}`);
+    return names.find((name) => this.service(name)) ?? `${STACK}_web`;
+  }
+
   sourceOf(service: string): string {
     return sourceOf(this.service(service)?.spec?.task);
   }
@@ -62,7 +72,15 @@ export class Session extends Client {
     const { store, random } = this.world;
     const project = { ...this.project, isBroken: false, ...edit };
     const { stack = STACK } = options;
+    const needsShoal = edit.sources || project.isReplicated || Object.keys(options).length > 0;
+    if (project.isOfDocker && !needsShoal) {
+      await this.deployByDocker(project);
+      this.project = project;
+      this.deployed.push(project);
+      return;
+    }
     const conversions = Object.values(project.sources)
+      .filter((source) => /^\w+$/.test(source))
       .map((source) => sourceIn(stack, source))
       .filter(
         (volume) =>
@@ -80,6 +98,16 @@ export class Session extends Client {
       this.deploy(specsOf(project, stack), { ...defaults, conversions, ...options }),
     );
     if (stack === STACK) this.project = project;
+  }
+
+  /** Runs `docker stack deploy --prune`, which first removes the services that the file does not have. */
+  async deployByDocker(project: Project): Promise<void> {
+    const specs = specsOf(project, STACK, true);
+    for (const { id, spec } of [...this.world.store.sorted('service')])
+      if (spec?.labels[STACK_LABEL] === STACK && !specs.some(({ name }) => name === spec.name))
+        await this.remove('service', id);
+    for (const spec of specs)
+      await (this.service(spec.name) ? this.change(spec.name, () => spec) : this.add(spec));
   }
 
   deployWeb(edit: Partial<Web>): Promise<void> {
@@ -132,6 +160,19 @@ export class Session extends Client {
     for (const stack of STACKS) this.writes.giveUp(stack, source);
   }
 
+  /** Lets a running task write. The proxy writes only files that it can lose. */
+  #write(host: Machine, task: Task): void {
+    const image = task.spec?.container?.image ?? '';
+    const { random, lineage } = this.world;
+    if (image.startsWith('postgres')) this.writes.write(host, task);
+    else if ([WEB_IMAGE, WORKER_IMAGE].includes(image))
+      for (const name of storageNames(task))
+        this.uploads.use(host, task, name, random.chance(this.writeChance));
+    else
+      for (const name of storageNames(task).filter(isScratch))
+        lineage.append(host.disk.open(name) ?? { lastWrite: 0 });
+  }
+
   async #during(request: Request, send: () => Promise<unknown>): Promise<void> {
     this.#request = request;
     await send().finally(() => {
@@ -141,10 +182,8 @@ export class Session extends Client {
 
   #readWarnings({ kind }: StoreObject): void {
     const { spec, warnings } = kind?.$case === 'service' ? kind.value : {};
-    for (const text of warnings?.texts ?? []) {
-      if (/writ/.test(text)) this.writes.warnOfWriters(spec?.name ?? '');
-      if (text.includes('another stack writes to')) this.writes.warnOfStacks(sourceOf(spec?.task));
-    }
+    if (warnings?.texts.some((text) => text.includes('another stack writes to')))
+      this.writes.warnOfStacks(sourceOf(spec?.task));
   }
 
   /** Follows the lines that `shoal stack history`, `volume empty` and `backup restore` print. */
@@ -154,8 +193,6 @@ export class Session extends Client {
       | undefined;
     for (const { table, action, object, previous } of changes) {
       if (table === 'release') this.#readRelease(object, action === 'create');
-      if (table === 'task' && object.nodeId !== '' && previous?.nodeId === '')
-        this.writes.assign(object);
       if (table === 'service' && action === 'create') {
         const source = sourceOf(object.spec?.task);
         const isAnnounced = release?.warnings.some((text) =>

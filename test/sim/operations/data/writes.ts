@@ -1,18 +1,18 @@
 // The oracle for the databases. It knows the tasks' writes and what the commands have printed, and reads no
 // record of volumes. Each acknowledged write is visible to the next task, unless an output has said what is given up.
-import { type ServiceSpec, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { ServiceSpec, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
-import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import { isOnNode } from '../../../../shared/model/service/task-state.ts';
 import type { Machine } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
+import type { Content } from '../world/lineage.ts';
 import type { World } from '../world/world.ts';
 
-type Content = { lastWrite: number };
 /** One data set as a user sees it, regardless of its name. `lastWrite` is 0 before the first write. */
 type Data = { lastWrite: number; nodeId: string };
 
-export const sourceOf = (spec: ServiceSpec['task']) => spec?.container?.mounts[0]?.source ?? '';
+export const sourceOf = (spec: ServiceSpec['task'], slot = 1) =>
+  spec?.container?.mounts[0]?.source.replace('{{.Task.Slot}}', String(slot || 1)) ?? '';
 
 export class Writes {
   readonly #world: World;
@@ -20,13 +20,8 @@ export class Writes {
   readonly #data = new Map<string, Data>();
   /** A task keeps writing to the data with which it has started, also after the operator has chosen other data. */
   readonly #dataOfTask = new Map<string, Data>();
-  /** The services for which a command has warned about several writers. */
-  readonly #warned = new Set<string>();
   /** The sources that two stacks write to, although a command has warned that this corrupts them. */
   readonly #corrupted = new Set<string>();
-  /** The write that the content had before each write. */
-  readonly #previous = new Map<number, number>();
-  #count = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -36,8 +31,8 @@ export class Writes {
   write(host: Machine, task: Task): void {
     const content = this.#contentOf(host, task);
     if (content === undefined || task.spec?.container?.args.length) return;
-    const [stack = '', source] = [task.serviceLabels[STACK_LABEL], sourceOf(task.spec)];
-    if (this.#corrupted.has(source) || this.#hasSeveralWriters(task)) {
+    const [stack = '', source] = [task.serviceLabels[STACK_LABEL], sourceOf(task.spec, task.slot)];
+    if (this.#corrupted.has(source)) {
       const shared = this.#dataOfTask.get(task.id) ?? this.#dataAt(stack, source);
       shared.lastWrite = 0;
       this.#dataOfTask.set(task.id, shared);
@@ -47,7 +42,6 @@ export class Writes {
       (other) =>
         other.id !== task.id &&
         !other.spec?.container?.args.length &&
-        !this.#hasSeveralWriters(other) &&
         this.#contentOf(host, other) === content,
     );
     if (second !== undefined && task.spec?.container?.image.startsWith('postgres'))
@@ -57,28 +51,20 @@ export class Writes {
       );
     const data = this.#dataOfTask.get(task.id) ?? this.#dataAt(stack, source);
     this.#dataOfTask.set(task.id, data);
-    if (!this.#includes(content, data.lastWrite))
+    if (!this.#world.lineage.includes(content, data.lastWrite))
       this.#world.fail(
         'data',
         `${taskName(task)} lacks acknowledged writes in ${source} on ${host.id}`,
       );
-    this.#previous.set(++this.#count, content.lastWrite);
-    content.lastWrite = this.#count;
-    Object.assign(data, { lastWrite: this.#count, nodeId: host.id });
+    this.#world.lineage.append(content);
+    Object.assign(data, { lastWrite: content.lastWrite, nodeId: host.id });
     this.#world.journal.count('acknowledged writes');
-  }
-
-  /** With several replicas, the first one also fails over without its copy. It may first write after a scale-down. */
-  assign(task: Task): void {
-    const [stack = '', source] = [task.serviceLabels[STACK_LABEL], sourceOf(task.spec)];
-    const hasLeft = task.slot === 1 && task.nodeId !== this.#dataAt(stack, source).nodeId;
-    if (hasLeft && this.#hasSeveralWriters(task)) this.giveUp(stack, source);
   }
 
   /** An operator has chosen a node's older copy. A task that is starting elsewhere still writes to the data before. */
   choose(stack: string, source: string, nodeId: string): void {
     for (const task of this.#world.store.all('task')) {
-      const isUser = task.serviceLabels[STACK_LABEL] === stack && sourceOf(task.spec) === source;
+      const isUser = task.serviceLabels[STACK_LABEL] === stack && sourceOf(task.spec, task.slot) === source;
       if (isUser && isOnNode(task) && task.nodeId !== nodeId && !this.#dataOfTask.has(task.id))
         this.#dataOfTask.set(task.id, this.#dataAt(stack, source));
     }
@@ -123,10 +109,6 @@ export class Writes {
     return lastWrite !== 0 && this.#copiesOf(source).some((one) => one.lastWrite === lastWrite);
   }
 
-  warnOfWriters(service: string): void {
-    this.#warned.add(service);
-  }
-
   warnOfStacks(source: string): void {
     this.#corrupted.add(source);
   }
@@ -150,31 +132,12 @@ export class Writes {
     for (const { spec } of store.all('service')) {
       const source = sourceOf(spec?.task);
       const { lastWrite } = this.#dataAt(spec?.labels[STACK_LABEL] ?? '', source);
-      if (lastWrite !== 0 && !stored.some((one) => this.#includes(one, lastWrite)))
+      if (lastWrite !== 0 && !stored.some((one) => this.#world.lineage.includes(one, lastWrite)))
         this.#world.fail(
           'data',
           `the acknowledged writes of ${spec?.name} in ${source} are deleted`,
         );
     }
-  }
-
-  #includes({ lastWrite }: Content, write: number): boolean {
-    let next = lastWrite;
-    while (next > write) next = this.#previous.get(next) ?? 0;
-    return write === 0 || next === write;
-  }
-
-  #hasSeveralWriters({ serviceId, serviceName, slot }: Task): boolean {
-    const { store } = this.#world;
-    if (!this.#warned.has(serviceName)) return false;
-    return (
-      // The second writer can outlive its record on a host that was removed.
-      slot > 1 ||
-      (replicasOf(store.get('service', serviceId)?.spec) ?? 0) > 1 ||
-      [...store.tasksOfService(serviceId)].some(
-        (one) => one.slot > 1 && (isOnNode(one) || one.desiredState <= TaskState.RUNNING),
-      )
-    );
   }
 
   #dataAt(stack: string, source: string): Data {
@@ -188,9 +151,7 @@ export class Writes {
     const { replicated } = this.#world;
     const [volume] = replicated.volumesOf(task);
     if (volume !== undefined) return replicated.mounted(volume.id, id);
-    const source = sourceOf(task.spec);
-    if (source.startsWith('/') && !disk.volumes.has(source)) disk.put(source, 0);
-    return disk.volumes.get(source);
+    return disk.open(sourceOf(task.spec, task.slot));
   }
 
   #copiesOf(source: string): Content[] {

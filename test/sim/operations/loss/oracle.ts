@@ -7,6 +7,7 @@ import type { StackServerLoss } from '../../../../shared/gen/shoal/v1/operations
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { isLive } from '../oracle/facts.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import { publicAddressOf } from '../world/zone.ts';
@@ -79,6 +80,7 @@ export class LossOracle {
     );
     host.die();
     await world.run(SETTLE_MS);
+    for (const { name } of specs) this.#checkFailover(name);
     await world.reaches(() => promised.every((spec) => this.#serves(spec)), PATIENCE_MS, 5_000);
     for (const spec of promised.filter((one) => !this.#serves(one)))
       if (!services.some((name) => areMembers(spec, client.service(name)?.spec)))
@@ -90,6 +92,15 @@ export class LossOracle {
       if (!isRight) world.journal.note('needless', spec.name);
     }
     if (survives) this.#checkMemory();
+  }
+
+  /** A service without data can wait for capacity or for a node that meets its rules, but never for a volume or a host path. */
+  #checkFailover(name: string): void {
+    const { world, client, programs } = this.#scene;
+    if (!programs.isStateless(name) || world.leader === undefined) return;
+    for (const { nodeId, status } of client.tasks(name).filter(isLive))
+      if (nodeId === '' && /is on n\d+, which/.test(status?.err ?? ''))
+        world.fail('loss', `${name} has no data, but does not fail over: ${status?.err}`);
   }
 
   /** Reports whether the drain of another host is about to stop a service whose new tasks already find no node. */

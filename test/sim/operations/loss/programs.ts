@@ -6,19 +6,21 @@ import {
   type NodeContents,
   type Task,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { isAnonymousVolumeName, isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import { parseContentsQuery } from '../../../../shared/volumes/contents-request.ts';
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { contentsResponse } from '../../../support/server-loss.ts';
+import { SlotData } from '../oracle/slot-data.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
-import type { World } from '../world/world.ts';
+import type { Content } from '../world/lineage.ts';
+import { expanded } from '../world/tasks.ts';
+import { FILE_SERVER, type World } from '../world/world.ts';
+import { SCRATCH_TARGETS } from './specs.ts';
 
 const REPORT_MS = 3_000;
-
-/** `lastWrite` is the newest write in the content, or 0. */
-type Content = { lastWrite: number };
 
 /** Storage on a host's disk. `taskId` is set if it is deleted with that task. */
 type Place = Readonly<{
@@ -42,15 +44,15 @@ export class Programs {
   readonly writingFiles = new Set<string>();
   /** The service of another stack that a service needs, by name. */
   readonly peers = new Map<string, string>();
+  readonly slots: SlotData;
   readonly #world: World;
-  /** The write before each write in the same content. A number is the index of its write. */
-  readonly #parents = [0];
   /** The service that has acknowledged each write. */
-  readonly #writers = [''];
+  readonly #writers = new Map<number, string>();
   readonly #places = new Map<string, Map<string, Place>>();
 
   constructor(world: World) {
     this.#world = world;
+    this.slots = new SlotData(world);
     world.ledger.write = (host, task) => this.#write(host, task);
     world.contentsOf = (host) => this.#contentsOf(host);
     this.#report();
@@ -64,56 +66,63 @@ export class Programs {
   /** Returns the storage of a host with an acknowledged write that no other running host has. */
   onlyOn(host: Machine): OnlyCopy[] {
     const others = this.#world.hosts.filter((one) => one !== host && one.isOn);
-    const kept = this.#writesIn(others.flatMap((one) => this.#storageOf(one)));
+    const kept = others.flatMap((one) => this.#storageOf(one));
     const own = this.#storageOf(host);
     return own.flatMap(({ kind, name, content }) => {
       const lastWrite = content?.lastWrite ?? 0;
-      if (kept.has(lastWrite)) return [];
-      const holders = own.filter((one) => this.#writesIn([one]).has(lastWrite));
-      return { kind, name, service: this.#writers[lastWrite] ?? '', holders };
+      const hasWrite = (one: Place) => this.#world.lineage.includes(one.content, lastWrite);
+      const service = this.#writers.get(lastWrite);
+      if (service === undefined || kept.some(hasWrite)) return [];
+      return { kind, name, service, holders: own.filter(hasWrite) };
     });
   }
 
-  #writesIn(places: readonly Place[]): Set<number> {
-    const writes = new Set([0]);
-    for (const { content } of places)
-      for (
-        let write = content?.lastWrite ?? 0;
-        !writes.has(write);
-        write = this.#parents[write] ?? 0
-      )
-        writes.add(write);
-    return writes;
+  /** Reports whether a service has no storage on a host, except for files that it can lose and volumes that it never writes. */
+  isStateless(service: string): boolean {
+    const { store } = this.#world;
+    const { id = '', spec } = store.byName('service', service) ?? {};
+    if (PLACE_VOLUME_LABEL in (spec?.labels ?? {}) || spec?.labels[PLACE_GROUP_LABEL]) return false;
+    const isUnwritten = ({ source }: Mount) =>
+      this.silent.has(service) && (isBindVolumeName(source) || isAnonymousVolumeName(source));
+    return [spec?.task, ...[...store.tasksOfService(id)].map((task) => task.spec)]
+      .flatMap((one) => one?.container?.mounts ?? [])
+      .every((mount) => isScratch(mount) || isElsewhere(mount) || isUnwritten(mount));
   }
 
   #write(host: Machine, task: Task): void {
-    const { replicated } = this.#world;
-    const { serviceName: service, id: taskId } = task;
+    const { replicated, lineage } = this.#world;
+    const { serviceName: service, id: taskId, serviceLabels } = task;
     const places = this.#places.get(host.id) ?? new Map<string, Place>();
     this.#places.set(host.id, places);
-    const files = { kind: 'files', name: '/store', taskId } as const;
-    const contents = [
-      ...(task.spec?.container?.mounts ?? []).flatMap((mount) => placeOf(task, mount) ?? []),
-      ...(this.writingFiles.has(service) ? [files] : []),
-    ].map((place) => {
-      const key = 'diskName' in place ? place.diskName : `${place.name} ${place.taskId}`;
-      const content = host.disk.volumes.get(key) ?? places.get(key)?.content ?? { lastWrite: 0 };
+    const isWriting = !this.silent.has(service);
+    const store = (place: Omit<Place, 'service' | 'content'>) => {
+      const key = place.taskId ? `${place.name} ${place.taskId}` : place.name;
+      const content = (place.taskId ? undefined : host.disk.open(key)) ?? places.get(key)?.content ?? { lastWrite: 0 };
       places.set(key, { ...place, service, content });
       return content;
-    });
-    // The owner of such a service has declared that its volumes are caches, so it acknowledges nothing that it writes there.
-    const isCache = (content: Content) =>
-      task.serviceLabels[PLACE_VOLUME_LABEL] === 'ignore' &&
-      [...places.values()].some(
-        (one) => one.content === content && ['volume', 'anonymous'].includes(one.kind),
-      );
-    const shared = replicated
-      .volumesOf(task)
-      .flatMap(({ id }) => replicated.mounted(id, host.id) ?? []);
-    for (const content of this.silent.has(service) ? [] : [...contents, ...shared]) {
-      if (isCache(content)) continue;
-      this.#writers.push(service);
-      content.lastWrite = this.#parents.push(content.lastWrite) - 1;
+    };
+    const acknowledge = (content: Content) => this.#writers.set(content.lastWrite, service);
+    // The owner of such a service has declared that its volumes are caches.
+    const isIgnored = serviceLabels[PLACE_VOLUME_LABEL] === 'ignore';
+    for (const mount of task.spec?.container?.mounts ?? []) {
+      const place = placeOf(task, mount);
+      if (place === undefined) continue;
+      const content = store(place);
+      const isCache = isIgnored && ['volume', 'anonymous'].includes(place.kind);
+      const isBound = ['volume', 'path'].includes(place.kind) && !mount.source.includes('.Node.');
+      if (isBound && !isIgnored && !isScratch(mount))
+        this.slots.use(host, task, place.name, isWriting);
+      else if (isWriting && !isCache) lineage.append(content);
+      if (isWriting && !isCache && !isScratch(mount)) acknowledge(content);
+    }
+    const files = { kind: 'files', name: '/store', taskId } as const;
+    const others = [
+      ...(this.writingFiles.has(service) ? [store(files)] : []),
+      ...replicated.volumesOf(task).flatMap(({ id }) => replicated.mounted(id, host.id) ?? []),
+    ];
+    for (const content of isWriting ? others : []) {
+      lineage.append(content);
+      acknowledge(content);
     }
   }
 
@@ -121,9 +130,7 @@ export class Programs {
   #localOf({ id, disk, tasks }: Machine): Place[] {
     const places = this.#places.get(id) ?? new Map<string, Place>();
     const running = new Set(tasks.running.map((task) => task.id));
-    const own = [...places.values()].filter(
-      ({ kind, taskId }) => kind !== 'volume' && (!taskId || running.has(taskId)),
-    );
+    const own = [...places.values()].filter(({ taskId = '' }) => running.has(taskId));
     // A move or a conversion changes the volumes without any task.
     const volumes = [...disk.volumes].flatMap(([name, content]): Place[] => {
       const place = places.get(name) ?? { kind: 'volume', name, service: '' };
@@ -177,27 +184,36 @@ export class Programs {
 
   #report(): void {
     for (const host of this.#world.hosts.filter(({ isConnected }) => isConnected)) {
-      const now = { contents: this.#contentsOf(host), peers: this.#peersOf(host) };
-      const { contents, peers } = host.description;
-      if (!sameValue(now, { contents, peers })) host.describe(now);
+      const peers = this.#peersOf(host);
+      if (!sameValue(peers, host.description.peers)) host.describe({ peers });
     }
     this.#world.clock.after(REPORT_MS, () => this.#report());
   }
 }
 
-/** Returns where a mount's files are on the task's host. The result is undefined for memory, a socket and other machines. */
-function placeOf(task: Task, { type, source, target, readOnly, volume }: Mount) {
-  const { id: taskId, slot, nodeId, jobIteration } = task;
+const isScratch = ({ target }: Mount) => SCRATCH_TARGETS.includes(target);
+
+/** Reports whether a mount is in memory, is a socket, or is on another machine. */
+function isElsewhere({ type, source, volume }: Mount): boolean {
+  const { type: fileSystem = 'none' } = volume?.driverOptions ?? {};
+  return (
+    type === 'tmpfs' ||
+    fileSystem !== 'none' ||
+    source.endsWith('.sock') ||
+    source.startsWith(FILE_SERVER)
+  );
+}
+
+/** Returns where a task can write to a mount on its host, or undefined if it cannot. */
+function placeOf(task: Task, mount: Mount) {
+  const { type, source, target, readOnly, volume } = mount;
   const { driver = '', driverOptions: options = {} } = volume ?? {};
-  if (readOnly || source.endsWith('.sock')) return undefined;
+  if (readOnly || isElsewhere(mount)) return undefined;
   if (type === 'bind' || options.o === 'bind')
-    return { kind: 'path', name: options.device ?? source, taskId: '' } as const;
-  if (type !== 'volume' || options.type !== undefined || driver === 'replicated') return undefined;
-  if (driver !== '') return { kind: 'plugin', name: source, taskId: '' } as const;
-  if (source === '') return { kind: 'anonymous', name: `${taskId}${target}`, taskId } as const;
-  // The templates of a job count its slots from 0. Without a slot, the template stands for the node.
-  const index = slot === 0 ? nodeId : slot - Number(jobIteration !== undefined);
-  const name = source.replace('{{.Task.Slot}}', String(index)).replace('{{.Node.ID}}', nodeId);
-  const diskName = source.replace('{{.Task.Slot}}', String(slot));
-  return { kind: 'volume', name, diskName, taskId: '' } as const;
+    return { kind: 'path', name: options.device ?? source } as const;
+  if (type !== 'volume' || driver === 'replicated') return undefined;
+  if (driver !== '') return { kind: 'plugin', name: source } as const;
+  if (source === '')
+    return { kind: 'anonymous', name: `${task.id}${target}`, taskId: task.id } as const;
+  return { kind: 'volume', name: expanded(source, task) } as const;
 }

@@ -1,7 +1,9 @@
 // Tests the answer about the loss of a server by doing it: draws a stack and a state, asks, cuts the power of a node, and compares.
 
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
+import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Client, STACK } from '../client.ts';
+import { dataAlertRule } from '../oracle/data-alerts.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
@@ -31,18 +33,23 @@ const CLUSTERS = [
 ] as const;
 /** Every seed that is a multiple of this runs the replicated shop. */
 const SHOP_EVERY = 20;
+/** How long the run continues after the lost servers have returned. */
+const RETURN_MS = 15_000;
 
 export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
   const isShop = seed % SHOP_EVERY === 0;
   const [managers, workers] = (isShop ? undefined : CLUSTERS[seed % CLUSTERS.length]) ?? [3, 0];
-  const world = await World.start({ seed, managers, workers, code, heartbeatMs: 2_000 });
+  const world = await World.start({ seed, managers, workers, code, heartbeatMs: 2_000, reportsStorage: true });
   const { random, journal, store, clock } = world;
   const programs = new Programs(world);
+  world.observers.push(dataAlertRule(world, (service) => programs.isStateless(service)));
   return await outcomeOf(world, async () => {
     const keys = [...'abcde'].slice(0, random.between(1, 5));
+    const isOfDocker = random.chance(0.3);
     const specs = isShop
       ? shopSpecs()
-      : keys.map((key, index) => drawSpec(random, key, keys.slice(0, index)));
+      : keys.map((key, index) => drawSpec(random, key, keys.slice(0, index), isOfDocker));
+    for (const spec of specs) journal.note('spec', summaryOf(spec));
     const scene = { world, client: new Client(world), programs, specs };
     const oracle = new LossOracle(scene);
     for (const { name } of specs)
@@ -71,7 +78,15 @@ export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
       answer,
       source,
     );
+    for (const host of world.hosts) host.repair();
+    await world.run(RETURN_MS);
+    await programs.slots.checkVisible();
   });
+}
+
+function summaryOf({ name, mode, labels, task }: ServiceSpec): string {
+  const mounts = task?.container?.mounts.map(({ source, target }) => `${source}:${target}`);
+  return JSON.stringify([name, mode, labels, mounts, task?.placement, task?.restart?.condition]);
 }
 
 async function drawState(scene: Scene): Promise<void> {

@@ -2,13 +2,18 @@
 import type { Mount, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   AVAILABILITY_GROUP_LABEL,
+  IMAGE_VOLUME_LABEL,
+  LIFECYCLE_LABEL,
   PARTITION_LABEL,
   PLACE_PREFIX,
   STACK_LABEL,
+  STACK_MEANING_LABEL,
 } from '../../../../shared/labels/names.ts';
+import { anonymousVolumeSource, bindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import type { SeededRandom } from '../../random.ts';
-import { FOLLOW } from '../scripts/story.ts';
+import { STACK } from '../client.ts';
 import { ROUTED_HOST, serviceSpec, stackSpec } from '../specs.ts';
+import { FILE_SERVER } from '../world/world.ts';
 
 export const GIB = 2 ** 30;
 /** A volume with this prefix is converted to a replicated one after the deployment. */
@@ -18,6 +23,11 @@ export const FOREIGN_HOST = 'shop.example.org';
 /** A service of another stack, and the network without a stack on which the drawn services can reach it. */
 export const PEER = 'other_db';
 export const EXTERNAL_NETWORK = 'external';
+
+/** The labels that Shoal's client gives to every service, and Docker's client does not. */
+const OF_SHOAL = { [LIFECYCLE_LABEL]: 'compose', [STACK_MEANING_LABEL]: 'compose' };
+/** The targets at which programs write only files that they can lose. */
+export const SCRATCH_TARGETS = ['/tmp', '/var/log/app', '/app/cache'];
 
 const AUTOSCALED = {
   'autoscale.max': '3',
@@ -34,9 +44,39 @@ const withOptions = (source: string, driverOptions: Record<string, string>) => (
   volume: { driverOptions },
 });
 
-export function mountsOf(key: string): readonly MountShape[] {
+const ofImage = (key: string, target: string) => ({
+  type: 'volume',
+  source: anonymousVolumeSource(STACK, key, target),
+  target,
+  volume: { labels: { [IMAGE_VOLUME_LABEL]: 'true' } },
+});
+
+/** Returns mounts that never keep a task on its node. */
+function statelessMounts(key: string): readonly MountShape[] {
+  return [
+    ofImage(key, '/tmp'),
+    { type: 'bind', source: `/srv/logs-${key}`, target: '/var/log/app' },
+    { type: 'bind', source: `${FILE_SERVER}/${key}`, target: '/share' },
+  ];
+}
+
+/** Returns the mounts that most Compose files have. Several services can share the last two. */
+function usualMounts(key: string): readonly MountShape[] {
   return [
     { type: 'volume', source: `data-${key}` },
+    { type: 'volume', source: bindVolumeName(STACK, `./${key}`) },
+    { type: 'bind', source: `/srv/${key}` },
+    ofImage(key, '/data'),
+    { type: 'volume', source: 'media' },
+    { type: 'bind', source: '/srv/media' },
+  ];
+}
+
+export function mountsOf(key: string): readonly MountShape[] {
+  return [
+    ...usualMounts(key),
+    ...statelessMounts(key),
+    { type: 'volume', source: `cache-${key}`, target: '/app/cache' },
     {
       type: 'volume',
       source: `data-${key}`,
@@ -85,6 +125,7 @@ export function drawSpec(
   random: SeededRandom,
   key: string,
   others: readonly string[],
+  isOfDocker = false,
 ): ServiceSpec {
   const maybe = <T>(chance: number, value: T) => (random.chance(chance) ? value : undefined);
   const mode = maybe(0.12, random.pick(['global', 'replicatedJob', 'globalJob'] as const));
@@ -95,7 +136,9 @@ export function drawSpec(
   const isSingle = mode === undefined && replicas === 1 && scaling === undefined;
   const replicated = { type: 'volume', source: `${REPLICATED}-${key}` };
   const mount =
-    isSingle && random.chance(0.3) ? replicated : maybe(0.4, random.pick(mountsOf(key)));
+    isSingle && random.chance(0.25)
+      ? replicated
+      : maybe(0.55, random.pick(random.chance(0.3) ? usualMounts(key) : mountsOf(key)));
   const port = { targetPort: 80, publishedPort: 8080, protocol: 'tcp', publishMode: 'host' };
   const neighbour = () => random.pick(others) + random.pick(['', ' by node.labels.zone']);
   const rules = {
@@ -104,7 +147,8 @@ export function drawSpec(
     order: maybe(0.1, random.pick(['spread', 'pack'])),
     priority: maybe(0.08, random.pick(['-5', '5'])),
     displaces: maybe(0.05, random.pick(['0', '1'])),
-    volume: random.pick(['follow', 'follow', 'follow', 'prefer', 'require', 'ignore']),
+    volume: maybe(0.25, random.pick(['follow', 'prefer', 'require', 'ignore'])),
+    copies: mode ? undefined : maybe(0.12, random.pick(['one', 'per-node'])),
     ...(isSingle && maybe(0.15, { group: 'g', 'group-reserve': maybe(0.3, `memory=${4 * GIB}`) })),
   };
   const labels = {
@@ -112,9 +156,7 @@ export function drawSpec(
     ...Object.fromEntries(
       Object.entries(rules).flatMap(([rule, text]) => (text ? [[PLACE_PREFIX + rule, text]] : [])),
     ),
-    ...(!mode &&
-      replicas === 3 &&
-      rules.volume === 'follow' && { [`${PLACE_PREFIX}copies`]: 'one' }),
+    ...(!isOfDocker && OF_SHOAL),
     ...maybe(0.1, { [PARTITION_LABEL]: random.pick(['stop-after 10s', 'replace-after 10s']) }),
     ...(mode === undefined && maybe(0.1, { [AVAILABILITY_GROUP_LABEL]: 'kv' })),
     ...(!mode?.endsWith('Job') &&
@@ -129,7 +171,7 @@ export function drawSpec(
     ...(mode && { mode: { $case: mode, value: {} } }),
     ...maybe(0.1, { endpoint: { ports: [port] } }),
     task: {
-      container: { mounts: mount ? [{ ...mount, target: '/data' }] : [] },
+      container: { mounts: mount ? [{ target: '/data', ...mount }] : [] },
       networks: maybe(0.3, [{ target: EXTERNAL_NETWORK }]) ?? [],
       placement: {
         constraints: maybe(0.3, [random.pick(CONSTRAINTS)]) ?? [],
@@ -156,7 +198,7 @@ export function drawSpec(
 /** Draws the service of another stack, which has a local volume or not. */
 export function drawPeer(random: SeededRandom): ServiceSpec {
   return serviceSpec(PEER, 'db:1', {
-    labels: { ...FOLLOW, [STACK_LABEL]: 'other' },
+    labels: { [STACK_LABEL]: 'other' },
     data: random.chance(0.6) ? ['other_data'] : [],
     task: { networks: [{ target: EXTERNAL_NETWORK }] },
   });
@@ -164,11 +206,12 @@ export function drawPeer(random: SeededRandom): ServiceSpec {
 
 /** A site that must survive the loss of any server. */
 export function shopSpecs(): ServiceSpec[] {
-  const routed = { ...FOLLOW, 'shoal.http.host': ROUTED_HOST };
+  const routed = { ...OF_SHOAL, 'shoal.http.host': ROUTED_HOST };
+  const task = { container: { mounts: [...statelessMounts('d')] } };
   return [
     stackSpec('a', 'web:1', { replicas: 2, labels: routed }),
-    stackSpec('b', 'db:1', { data: [`${REPLICATED}-b`], labels: FOLLOW }),
-    stackSpec('c', 'web:1', { data: [`${REPLICATED}-c`], labels: FOLLOW }),
-    stackSpec('d', 'web:1', { labels: FOLLOW }),
+    stackSpec('b', 'db:1', { data: [`${REPLICATED}-b`], labels: OF_SHOAL }),
+    stackSpec('c', 'web:1', { data: [`${REPLICATED}-c`], labels: OF_SHOAL }),
+    stackSpec('d', 'web:1', { labels: OF_SHOAL, task }),
   ];
 }

@@ -152,7 +152,7 @@ function factsOf({ disk, tasks }: Machine, volume: string): VolumeFacts {
     copyId: copy?.id ?? '',
     movedTo: copy?.movedTo ?? '',
     isEmpty: !copy?.lastWrite,
-    isUnwritten: disk.unwritten.has(volume),
+    isUnwritten: disk.isUnwritten(volume),
     usedBytes: copy === undefined ? 0 : VOLUME_BYTES,
     freeBytes: disk.freeBytes,
     runningContainers: tasks.usersOf(volume).map(({ id }) => ({ name: id, taskId: id })),

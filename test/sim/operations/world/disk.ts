@@ -1,10 +1,12 @@
 import { CopyStart, type LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { isAnonymousVolumeName, isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 
 /** `lastWrite` identifies the newest write that the copy contains. It is 0 for an empty copy. */
 type Copy = { id: string; lastWrite: number; movedTo: string };
 
-/** The local volumes and images of a host, with the agent's rules for copies. */
+/** The local volumes, host paths and images of a host, with the agent's rules for copies. */
 export class Disk {
+  /** By the name of the volume, or by the host path. */
   readonly volumes = new Map<string, Copy>();
   /** By `NAME/ID`. */
   readonly staged = new Map<string, { lastWrite: number; isFinished: boolean }>();
@@ -15,6 +17,8 @@ export class Disk {
   /** Every other path exists. */
   readonly missingPaths = new Set<string>();
   freeBytes = 1000;
+  /** Whether the agent checks which volumes of binds and images are written. */
+  checksWrites = false;
 
   readonly #serials = new Map<Copy, number>();
 
@@ -27,6 +31,21 @@ export class Disk {
   /** Reports whether a volume or the source of a bind exists. */
   has(source: string): boolean {
     return source.startsWith('/') ? !this.missingPaths.has(source) : this.volumes.has(source);
+  }
+
+  /** Returns the copy of a volume, or of a host path. A path is empty at its first use. */
+  open(name: string): Copy | undefined {
+    if (name.startsWith('/') && !this.volumes.has(name)) this.put(name, 0);
+    return this.volumes.get(name);
+  }
+
+  isChecked(name: string): boolean {
+    return this.checksWrites && (isBindVolumeName(name) || isAnonymousVolumeName(name));
+  }
+
+  isUnwritten(name: string): boolean {
+    const isEmpty = this.isChecked(name) && this.volumes.get(name)?.lastWrite === 0;
+    return isEmpty || this.unwritten.has(name);
   }
 
   /** Stores a volume without a copy id, as a restore or a standalone container does. */

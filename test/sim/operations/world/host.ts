@@ -11,6 +11,7 @@ import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
+import { writesOf } from './contents.ts';
 import { Disk } from './disk.ts';
 import type { Environment } from './environment.ts';
 import { rootDigest } from './outside.ts';
@@ -106,6 +107,16 @@ export class Host implements MaintainedHost {
     this.#world.clock.after(this.#world.delayMs(), () => this.#world.sendDigest());
   }
 
+  /** Reports the changes of what the disk holds. */
+  reportStorage(): void {
+    const { disk, description } = this;
+    const contents = this.reportsContents ? this.#world.contentsOf(this) : undefined;
+    if (contents && !sameValue(contents, description.contents)) this.describe({ contents });
+    if (!disk.checksWrites) return;
+    const [writes, { written, unwritten }] = [writesOf(disk), description];
+    if (!sameValue(writes, { written, unwritten })) this.describe(writes);
+  }
+
   /** Returns whether the host has the image afterwards. */
   pull(image: string): boolean {
     if (this.canPull) this.disk.images.add(image);
@@ -187,7 +198,7 @@ export class Host implements MaintainedHost {
     if (!this.isOn) return follower.close();
     this.follower = follower;
     this.#followed = undefined;
-    this.describe();
+    this.describe(this.disk.checksWrites ? writesOf(this.disk) : {});
     this.#connectionChanged();
   }
 
@@ -250,8 +261,7 @@ export class Host implements MaintainedHost {
     this.#followed = order;
     this.#applySettings(node);
     const reports = this.tasks.sync();
-    const contents = this.reportsContents ? world.contentsOf(this) : undefined;
-    if (contents && !sameValue(contents, this.description.contents)) this.describe({ contents });
+    this.reportStorage();
     const releases = world.storage.releasesOf(this);
     if (this.#isReporting || reports.length + releases.length === 0) return;
     this.#isReporting = true;

@@ -88,7 +88,8 @@ function summarize({ table, object }: Change): string | undefined {
         nameIn(NodeAvailability, spec?.availability),
       ];
       const problems = [description?.overlayReach && 'unreachable', description?.diskPressure];
-      return words(id, ...states, ...problems, record?.phase, record?.note, record?.error);
+      const written = (description?.written?.volumes ?? []).map(({ name }) => `written:${name}`);
+      return words(id, ...states, ...problems, ...written, record?.phase, record?.note, record?.error);
     }
     case 'location': {
       const { volume, nodeId, copyId, move, isArriving, left } = object;
@@ -102,6 +103,10 @@ function summarize({ table, object }: Change): string | undefined {
         ...leftOn,
       );
     }
+    case 'alert':
+      return object.kind.startsWith('data-')
+        ? words(object.kind, object.subjectName, object.message, object.details?.remedy)
+        : undefined;
     case 'release':
       return words(object.id, object.kind, object.atomic && 'atomic', object.state, object.message);
     case 'claim':

@@ -35,8 +35,9 @@ export class Tasks {
     return running;
   }
 
-  usersOf(volume: string): Task[] {
-    return this.running.filter((task) => sourcesOf(task, 'volume').includes(volume));
+  usersOf(name: string): Task[] {
+    const type = name.startsWith('/') ? 'bind' : 'volume';
+    return this.running.filter((task) => sourcesOf(task, type).includes(name));
   }
 
   /** Kills the containers that `selects` accepts, as a crash of their programs or a power loss does. */
@@ -181,11 +182,25 @@ function hasProcess(state: TaskState): boolean {
 }
 
 /** Returns the sources of a task's writable mounts of one type. */
-export function sourcesOf({ spec, slot }: Task, type: string): string[] {
-  return (spec?.container?.mounts ?? [])
+export function sourcesOf(task: Task, type: string): string[] {
+  return (task.spec?.container?.mounts ?? [])
     .filter(
       (mount) =>
         mount.type === type && !mount.readOnly && mount.volume?.driver !== REPLICATED_DRIVER,
     )
-    .map(({ source }) => source.replace('{{.Task.Slot}}', String(slot)));
+    .map(({ source }) => expanded(source, task));
+}
+
+/** Returns the names of the volumes and host paths that a task mounts. A volume that binds a host path counts as that path. */
+export function storageNames(task: Task): string[] {
+  return (task.spec?.container?.mounts ?? []).map(
+    ({ source, volume }) => volume?.driverOptions.device ?? expanded(source, task),
+  );
+}
+
+/** Expands the templates of a source. A job counts its slots from 0, and the slot of a global task is its node. */
+export function expanded(source: string, { slot, nodeId, jobIteration }: Task): string {
+  if (!source.includes('{{')) return source;
+  const index = slot === 0 ? nodeId : slot - Number(jobIteration !== undefined);
+  return source.replace('{{.Task.Slot}}', String(index)).replace('{{.Node.ID}}', nodeId);
 }

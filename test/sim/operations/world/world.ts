@@ -35,6 +35,7 @@ import { Host } from './host.ts';
 import { Journal } from './journal.ts';
 import { startLeader } from './leader.ts';
 import { Ledger } from './ledger.ts';
+import { Lineage } from './lineage.ts';
 import { Outside } from './outside.ts';
 import { Provider } from './provider.ts';
 import { Term } from './raft.ts';
@@ -54,11 +55,14 @@ export type WorldOptions = Readonly<{
   latencyMs?: number;
   heartbeatMs?: number;
   taskHistoryLimit?: number;
+  /** With this, every host reports its storage within a heartbeat, and mounts a file server at `FILE_SERVER`. */
+  reportsStorage?: boolean;
 }>;
 
 /** A violated rule ends a wait, so that the journal ends with its cause. */
 export class Violation extends Error {}
 
+export const FILE_SERVER = '/mnt/nfs';
 const ELECTION_MS = 800;
 const CHECK_MS = 100;
 
@@ -69,6 +73,7 @@ export class World implements Environment {
   readonly random: SeededRandom;
   readonly journal = new Journal(this.clock);
   readonly ledger: Ledger = new Ledger(this);
+  readonly lineage = new Lineage();
   readonly storage: Storage = new Storage(this);
   readonly backups: Backups = new Backups(this);
   readonly provider: Provider = new Provider(this);
@@ -98,7 +103,7 @@ export class World implements Environment {
   leader: Leader | undefined;
   /** While set, calls and commits are sometimes slow or fail. */
   hasFaults = false;
-  contentsOf = ({ disk }: Machine) => contentsOf(disk);
+  contentsOf = contentsOf;
   firstPassMs = 600;
   behaviorOf: (task: Task) => Behavior = behaviorByImage;
   faultOf: (write: Write) => WriteFault | undefined = () => undefined;
@@ -109,6 +114,7 @@ export class World implements Environment {
   /** Lets a run choose when the first pass of a move begins. */
   holdFirstPass: () => Promise<void> | undefined = () => undefined;
   readonly #latencyMs: number;
+  readonly #reportsStorage: boolean;
   /** The descriptions that the present leader has received. */
   readonly #described = new Map<Host, unknown>();
   #applying: Write | undefined;
@@ -120,11 +126,13 @@ export class World implements Environment {
     code = production,
     latencyMs = 10,
     heartbeatMs = 1_000,
+    reportsStorage = false,
   }: WorldOptions) {
     this.heartbeatMs = heartbeatMs;
     this.code = code;
     this.random = new SeededRandom(seed);
     this.#latencyMs = latencyMs;
+    this.#reportsStorage = reportsStorage;
   }
 
   /** Returns a cluster that has a leader, and whose nodes are ready.  */
@@ -246,6 +254,10 @@ export class World implements Environment {
   /** Stops a host's daemon in good order. Its node is then down although its last heartbeat is recent. */
   depart(host: Host): void {
     host.hasFailed = true;
+    if (this.#reportsStorage) {
+      host.reportStorage();
+      this.sendDigest();
+    }
     host.stopDaemon();
     const managerId = this.term?.leader.id ?? '';
     this.leader?.liveness.report(LivenessDigest.fromPartial({ managerId, departed: [host.id] }));
@@ -361,6 +373,11 @@ export class World implements Environment {
 
   #newHost(raftId: string): Host {
     const host = new Host(this, `n${this.hosts.length}`, raftId);
+    if (this.#reportsStorage) {
+      host.reportsContents = true;
+      host.disk.checksWrites = true;
+      host.description.fileServers = { paths: [FILE_SERVER], localPaths: [] };
+    }
     this.hosts.push(host);
     if (host.isManager) this.managers.push(host);
     this.watch(host.startDaemon());
@@ -393,6 +410,7 @@ export class World implements Environment {
   #beat(periodMs: number): void {
     this.clock.after(periodMs, () => {
       this.#beat(periodMs);
+      if (this.#reportsStorage) for (const host of this.hosts) host.reportStorage();
       this.sendDigest();
       if (this.leader !== undefined) {
         this.storage.replicate();

@@ -1,0 +1,347 @@
+// The oracle for the rule that a task starts with the data of its slot. It reads the disks, the acknowledged writes, the
+// services' specs and what `shoal status` lists, and no record of volumes.
+import type { ChangeBatch } from '../../../../manager/store/types.ts';
+import {
+  type Node,
+  type ServiceSpec,
+  type Task,
+  TaskState,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  PLACE_COPIES_LABEL,
+  PLACE_VOLUME_LABEL,
+  STACK_MEANING_LABEL,
+} from '../../../../shared/labels/names.ts';
+import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { isWanted } from '../../../../shared/model/service/task-state.ts';
+import { isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import type { Machine } from '../world/environment.ts';
+import { taskName } from '../world/journal.ts';
+import { storageNames } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { isDrained, isUp } from './facts.ts';
+
+/** A sequence of writes that began in an empty volume or host path. A copy has all of them if it has the last one. */
+type History = {
+  readonly name: string;
+  readonly createdAtMs: number;
+  lastWrite: number;
+  /** The node of the last write. */
+  nodeId: string;
+  /** When the managers could know of the first write. */
+  knownAtMs: number;
+  /** True if the policy `prefer` or `x-copies: one` lets tasks continue without the history. A problem must then list it. */
+  isReleased: boolean;
+  /** True if `shoal volume use` has chosen another copy, and no later task has continued the history. */
+  isGivenUp: boolean;
+};
+
+/** The node and the history that `shoal volume use` has chosen, and the tasks that existed then. */
+type Choice = Readonly<{
+  nodeId: string;
+  history: History | undefined;
+  taskIds: readonly string[];
+}>;
+
+/** What one slot has of one name. */
+type Slot = {
+  history?: History | undefined;
+  /** The task that has started last. */
+  taskId?: string;
+  /** True if a task was assigned with `x-copies: per-node` since that start. */
+  mayLeave?: boolean;
+};
+
+/** `addsCopy` is true if the task's node had no copy of a name, although its service should have only one. */
+type Assignment = Readonly<{ atMs: number; addsCopy: ReadonlySet<string> }>;
+
+/** The longest time between the decision of a loop and its commit. */
+const COMMIT_MS = 1_500;
+
+export class SlotData {
+  readonly #world: World;
+  readonly #histories = new Set<History>();
+  readonly #historyOfWrite = new Map<number, History>();
+  /** By service and slot, and then by name. */
+  readonly #slots = new Map<string, Map<string, Slot>>();
+  /** By task id. */
+  readonly #assignments = new Map<string, Assignment>();
+  /** The id of each task with each name that it has used. */
+  readonly #started = new Set<string>();
+  /** The starts without data that `shoal status` has not listed yet. */
+  readonly #unreported = new Map<History, string>();
+  /** By name. */
+  readonly #choices = new Map<string, Choice>();
+  /** The node and the last write of each copy that `shoal volume use` has chosen. */
+  readonly #chosenCopies = new Set<string>();
+  /** The names of which a spec has asked for separate copies. */
+  readonly #spread = new Set<string>();
+
+  constructor(world: World) {
+    this.#world = world;
+    world.observers.push({ committed: (batch) => this.#read(batch) });
+  }
+
+  /** Checks the copy that a running task has of a volume or a host path. With `isWriting`, the task also writes to it. */
+  use(host: Machine, task: Task, name: string, isWriting: boolean): void {
+    const world = this.#world;
+    const copy = host.disk.open(name);
+    if (copy === undefined) return;
+    const found = this.#historyOfWrite.get(copy.lastWrite);
+    const isOutdated = found !== undefined && found.lastWrite !== copy.lastWrite;
+    if (isOutdated && !this.#chosenCopies.delete(`${host.id} ${copy.lastWrite}`))
+      world.fail('data', `${taskName(task)} uses an outdated copy of ${name}`);
+    // A chosen copy starts another history, so that the later writes must still be stored.
+    let history = isOutdated ? undefined : found;
+    const slot = this.#slotOf(task, name);
+    if (!this.#started.has(`${task.id} ${name}`)) {
+      this.#started.add(`${task.id} ${name}`);
+      this.#checkStart(task, name, slot, history);
+      Object.assign(slot, { taskId: task.id, mayLeave: false });
+    }
+    if (isWriting || isOutdated) {
+      history ??= this.#newHistory(host, name);
+      world.lineage.append(copy);
+      Object.assign(history, { lastWrite: copy.lastWrite, nodeId: host.id });
+      this.#historyOfWrite.set(copy.lastWrite, history);
+      world.journal.count('acknowledged uploads');
+    }
+    if (slot.taskId === task.id) slot.history = history;
+    if (history && !this.#choices.get(name)?.taskIds.includes(task.id)) history.isGivenUp = false;
+  }
+
+  /** Returns the nodes that have a copy with the last write of a history. */
+  holdersOf(name: string): string[] {
+    return this.#world.members
+      .filter(({ disk }) => this.#historyIn(disk.volumes.get(name)) !== undefined)
+      .map(({ id }) => id);
+  }
+
+  /** `shoal volume use` has named the copy with which services continue. Without `nodeId`, they start empty. */
+  choose(name: string, nodeId = ''): void {
+    const { store, hosts } = this.#world;
+    const copy = hosts.find(({ id }) => id === nodeId)?.disk.volumes.get(name);
+    this.#chosenCopies.add(`${nodeId} ${copy?.lastWrite}`);
+    const tasks = [...store.all('task')].filter((task) => storageNames(task).includes(name));
+    const chosen = this.#historyOfWrite.get(copy?.lastWrite ?? 0);
+    this.#choices.set(name, { nodeId, history: chosen, taskIds: tasks.map(({ id }) => id) });
+    // The other replicas of a service with separate copies keep theirs.
+    const kept = tasks
+      .filter(({ slot, desiredState }) => slot > 1 && isWanted(desiredState))
+      .filter(({ serviceId }) => hasSeparateCopies(store.get('service', serviceId)?.spec))
+      .filter((task) => isUsable(store.get('node', task.nodeId)))
+      .map((task) => this.#slotOf(task, name).history);
+    for (const history of this.#historiesOf(name)) {
+      this.#unreported.delete(history);
+      history.isGivenUp = history !== chosen && !kept.includes(history);
+      if (history === chosen) history.isReleased = false;
+    }
+  }
+
+  /** A prune has deleted a copy. It is documented to do so if no service mounts the volume, or the copy was given up. */
+  forget(lastWrite: number, isMounted: boolean): void {
+    const history = this.#historyIn({ lastWrite });
+    if (history === undefined || (isMounted && !history.isGivenUp)) return;
+    this.#histories.delete(history);
+    this.#unreported.delete(history);
+  }
+
+  /** Checks that the last write of each history is still stored somewhere. */
+  checkStored(): void {
+    const stored = this.#world.hosts.flatMap(({ disk, isDestroyed }) =>
+      isDestroyed ? [] : [...disk.volumes.values(), ...disk.setAside],
+    );
+    for (const { name, lastWrite, nodeId } of this.#histories)
+      if (!stored.some((copy) => copy.lastWrite === lastWrite))
+        this.#world.fail('data', `the acknowledged writes in ${name} on ${nodeId} are deleted`);
+  }
+
+  /** Waits until every task sees the writes that it should see, or a problem lists them. All hosts must be up. */
+  async checkVisible(): Promise<void> {
+    const world = this.#world;
+    await world.reaches(() => this.#hidden().length === 0, 90_000, 1_000);
+    for (const text of this.#hidden()) world.fail('data', `${text}, and no problem says so`);
+  }
+
+  #hidden(): string[] {
+    const running = this.#world.members.flatMap(({ tasks }) => tasks.running);
+    return [...this.#histories].flatMap((history) => {
+      const { name, isGivenUp } = history;
+      const users = running.filter((task) => this.#started.has(`${task.id} ${name}`));
+      if (isGivenUp || users.length === 0 || this.#isReported(name)) return [];
+      const blind = users.filter(({ nodeId }) => !this.#isOn(nodeId, history));
+      if (this.#spread.has(name))
+        return (blind.length === users.length && this.#unreported.get(history)) || [];
+      return blind.map((task) => `${taskName(task)} does not see the writes in ${name}`);
+    });
+  }
+
+  #checkStart(task: Task, name: string, slot: Slot, history: History | undefined): void {
+    const choice = this.#choices.get(name);
+    const isChosen = choice?.nodeId === task.nodeId || (history && choice?.history === history);
+    if (isChosen || choice?.taskIds.includes(task.id)) return;
+    const all = this.#historiesOf(name).filter(({ isGivenUp }) => !isGivenUp);
+    const own = all.filter((one) => one === slot.history);
+    const expected = own.length > 0 || history ? own : this.#expectedByNewSlot(task, name, all);
+    const text = `${taskName(task)} lacks acknowledged writes in ${name}`;
+    for (const missed of expected.filter((one) => one !== history)) {
+      if (!missed.isReleased && !slot.mayLeave && !this.#wasUnknown(missed, task))
+        this.#world.fail('data', `${text}, which are on ${this.#nodesOf(missed)}`);
+      else if (slot.mayLeave && all.length === 1 && this.#wasLeftByDrain(missed))
+        this.#world.fail('data', `${text}, because a drain has left the only copy`);
+      this.#world.journal.count('permitted starts without data');
+      if (!this.#isReported(name)) this.#unreported.set(missed, text);
+    }
+  }
+
+  /** Returns the histories of which a slot without data should have received one, instead of an empty copy. */
+  #expectedByNewSlot(task: Task, name: string, all: readonly History[]): readonly History[] {
+    if (!this.#spread.has(name) || this.#assignments.get(task.id)?.addsCopy.has(name)) return all;
+    const hasOtherReplicas = [...this.#world.store.tasksOfService(task.serviceId)].some(
+      (one) => one.slot !== task.slot && isWanted(one.desiredState),
+    );
+    // The data of another slot is checked when that slot's next task starts.
+    const isOfSlot = (one: History) =>
+      [...this.#slots.values()].some((slots) => slots.get(name)?.history === one);
+    return hasOtherReplicas ? [] : all.filter((one) => !isOfSlot(one));
+  }
+
+  /**
+   * Reports whether a task was assigned before the report of a first write had arrived. That excuses only the loss of a node,
+   * and the replicas of a bind, which have separate copies until then.
+   */
+  #wasUnknown({ name, nodeId, createdAtMs, knownAtMs }: History, { id }: Task): boolean {
+    const { isConnected, changedAtMs } = this.#world.host(nodeId);
+    const isExcused = isBindVolumeName(name) || !isConnected || changedAtMs >= createdAtMs;
+    return isExcused && (this.#assignments.get(id)?.atMs ?? 0) <= knownAtMs + COMMIT_MS;
+  }
+
+  #wasLeftByDrain(history: History): boolean {
+    const { store, hasFaults, members } = this.#world;
+    const { name } = history;
+    const holders = members.filter(({ disk }) => disk.volumes.get(name)?.movedTo === '');
+    // The managers cannot know that the other copies are empty, and a host path never moves.
+    if (hasFaults || holders.length > 2 || name.startsWith('/')) return false;
+    return this.#nodesOf(history).some((id) => {
+      const node = store.get('node', id);
+      return isDrained(node) && !node?.spec?.keepVolumes && !this.#world.host(id).hasFailed;
+    });
+  }
+
+  #newHistory({ id: nodeId, disk }: Machine, name: string): History {
+    const createdAtMs = this.#world.nowMs;
+    const knownAtMs = disk.isChecked(name) ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
+    const flags = { isReleased: false, isGivenUp: false };
+    const history = { name, createdAtMs, lastWrite: 0, nodeId, knownAtMs, ...flags };
+    this.#histories.add(history);
+    return history;
+  }
+
+  #historiesOf(name: string): History[] {
+    return [...this.#histories].filter((one) => one.name === name);
+  }
+
+  /** Returns the history whose last write a copy has. */
+  #historyIn(copy: Readonly<{ lastWrite: number }> | undefined): History | undefined {
+    const history = this.#historyOfWrite.get(copy?.lastWrite ?? 0);
+    return history?.lastWrite === copy?.lastWrite ? history : undefined;
+  }
+
+  #isOn(nodeId: string, history: History): boolean {
+    const copy = this.#world.host(nodeId).disk.volumes.get(history.name);
+    return copy?.movedTo === '' && copy.lastWrite === history.lastWrite;
+  }
+
+  #nodesOf(history: History): string[] {
+    return this.#world.hosts.map(({ id }) => id).filter((id) => this.#isOn(id, history));
+  }
+
+  #slotOf(task: Task, name: string): Slot {
+    const slots = this.#slots.get(slotKey(task)) ?? new Map<string, Slot>();
+    const slot = slots.get(name) ?? {};
+    this.#slots.set(slotKey(task), slots.set(name, slot));
+    return slot;
+  }
+
+  /** Reports whether a service that mounts a name has the problem `data-left-behind`. */
+  #isReported(name: string): boolean {
+    const { store } = this.#world;
+    return [...store.all('alert')].some(
+      ({ kind, subjectId }) =>
+        kind === 'data-left-behind' &&
+        [...store.tasksOfService(subjectId)].some((task) => storageNames(task).includes(name)),
+    );
+  }
+
+  /** Notes which of its data the explicit choices let a task leave. */
+  #assign(task: Task): void {
+    const { store, nowMs } = this.#world;
+    const spec = store.get('service', task.serviceId)?.spec;
+    const has = (label: string, value: string) =>
+      [spec?.labels, task.serviceLabels].some((labels) => labels?.[label] === value);
+    const { disk } = this.#world.host(task.nodeId);
+    const addsCopy = new Set<string>();
+    for (const name of storageNames(task)) {
+      if (has(PLACE_COPIES_LABEL, 'per-node') && !has(PLACE_VOLUME_LABEL, 'require'))
+        this.#slotOf(task, name).mayLeave = true;
+      for (const history of this.#historiesOf(name)) {
+        const isLost = this.#nodesOf(history).some((id) => !isUp(store.get('node', id)));
+        if (isLost && has(PLACE_VOLUME_LABEL, 'prefer')) history.isReleased = true;
+        if (this.#spread.has(name) && has(PLACE_COPIES_LABEL, 'one')) history.isReleased = true;
+      }
+      const isKnown =
+        disk.volumes.has(name) ||
+        [...disk.staged.keys()].some((key) => key.startsWith(`${name}/`)) ||
+        [...store.tasksOfNode(task.nodeId)].some(
+          (other) => other.id !== task.id && storageNames(other).includes(name),
+        );
+      const isSeparate =
+        hasSeparateCopies(spec) ||
+        hasSeparateCopies(spec && { ...spec, labels: task.serviceLabels, task: task.spec });
+      if (!isKnown && !isSeparate) addsCopy.add(name);
+    }
+    this.#assignments.set(task.id, { atMs: nowMs, addsCopy });
+  }
+
+  #noteReport({ id, description }: Node): void {
+    const { disk } = this.#world.host(id);
+    for (const { name } of description?.written?.volumes ?? []) {
+      const history = this.#historyOfWrite.get(disk.volumes.get(name)?.lastWrite ?? 0);
+      if (history) history.knownAtMs = Math.min(history.knownAtMs, this.#world.nowMs);
+    }
+  }
+
+  #read({ changes }: ChangeBatch): void {
+    const { store } = this.#world;
+    for (const { action, table, object, previous } of changes) {
+      if (table === 'node') this.#noteReport(object);
+      if (table === 'service' && hasSeparateCopies(object.spec))
+        for (const { source, volume } of object.spec?.task?.container?.mounts ?? [])
+          this.#spread.add(volume?.driverOptions.device ?? source);
+      if (table === 'alert')
+        for (const history of this.#unreported.keys())
+          if (this.#isReported(history.name)) this.#unreported.delete(history);
+      if (table !== 'task') continue;
+      if (action !== 'remove' && object.nodeId !== '' && !previous?.nodeId) this.#assign(object);
+      // A scale-down ends the slot. A task that has already stopped is deleted at once.
+      const isLast = () =>
+        [...store.tasksOfService(object.serviceId)].every(({ slot }) => slot !== object.slot);
+      const hasEnded =
+        object.desiredState === TaskState.REMOVE || (action === 'remove' && isLast());
+      if (hasEnded && !object.fallbackFor) this.#slots.delete(slotKey(object));
+    }
+  }
+}
+
+/** Reports whether the manual gives the replicas of a service a copy on each node. */
+export function hasSeparateCopies(spec: ServiceSpec | undefined): boolean {
+  if (spec === undefined) return false;
+  const { labels, task, mode, autoscale } = spec;
+  if (mode?.$case.startsWith('global')) return true;
+  if (PLACE_COPIES_LABEL in labels) return labels[PLACE_COPIES_LABEL] === 'per-node';
+  const hasSeveral = (replicasOf(spec) ?? 1) > 1 || autoscale !== undefined || 'autoscale.max' in labels;
+  return hasSeveral && (!(STACK_MEANING_LABEL in labels) || !!task?.placement?.maxReplicasPerNode);
+}
+
+const isUsable = (node: Node | undefined) => isUp(node) && !isDrained(node);
+const slotKey = ({ serviceName, slot, nodeId }: Task) => `${serviceName} ${slot || nodeId}`;
