@@ -9,7 +9,7 @@ import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { CHORES, type ChoreName } from './chores.ts';
 import { Client, STACK } from './client.ts';
 import { BLOCK_LABEL } from './oracle/blockers.ts';
-import { isDrained, isRebooting, isUp } from './oracle/facts.ts';
+import { isCurrentVolume, isDrained, isRebooting, isUp } from './oracle/facts.ts';
 import { restarted, serviceSpec, withContainer } from './specs.ts';
 import { RETIRED_LABEL, type StackFile, TEAM } from './stack-file.ts';
 import type { World } from './world/world.ts';
@@ -205,7 +205,7 @@ export class Operator {
       const { random, store } = this.#world;
       const volumes = this.#aim
         ? (this.#aim.localVolumes?.uses ?? []).map(({ name }) => name)
-        : [...store.sorted('location', ({ identity }) => !identity)].map((one) => one.volume);
+        : [...store.sorted('location', isCurrentVolume)].map((one) => one.volume);
       if (volumes.length === 0) return this.#aim && this.operations.drain();
       const volume = random.pick(volumes);
       // An aimed move avoids the nodes at which it would only wait.

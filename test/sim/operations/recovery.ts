@@ -2,6 +2,7 @@ import { sleep } from '../../../shared/clock.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Client } from './client.ts';
+import { isCurrentVolume } from './oracle/facts.ts';
 import type { World } from './world/world.ts';
 
 const STEP_MS = 1_500;
@@ -48,7 +49,7 @@ async function recover(
       if (world.host(one.newId).isDestroyed) one.newId = world.addHost().id;
     return client.changeRecovery({ action: 'replace-nodes', replacements });
   });
-  for (const { id, volume } of [...world.store.sorted('location', ({ identity }) => !identity)]) {
+  for (const { id, volume } of [...world.store.sorted('location', isCurrentVolume)]) {
     await step(async () => {
       const node = world.store.get('node', world.store.get('location', id)?.nodeId ?? '');
       if (node === undefined || world.host(node.id).isDestroyed) return;

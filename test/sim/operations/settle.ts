@@ -1,13 +1,15 @@
 // The end of a random run. The operator releases every hold and repairs what only an operator can repair. All other
 // operations must then finish, and leave nothing behind.
+
 import { isUpdating } from '../../../manager/model/services/service-policy.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isInProgress, isOpen } from '../../../shared/maintenance/plan.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { awaitsNode } from '../../../shared/model/volume/copy-records.ts';
 import { STACK } from './client.ts';
 import { type Operator, type Started, URGENT } from './operator.ts';
 import { BLOCK_LABEL } from './oracle/blockers.ts';
-import { isDrained, isLive, isUp } from './oracle/facts.ts';
+import { isCurrentVolume, isDrained, isLive, isUp } from './oracle/facts.ts';
 import { listedProblems } from './oracle/problems.ts';
 import { restoreVolume } from './recovery.ts';
 import { POLICY_LABEL, RETIRED_LABEL } from './stack-file.ts';
@@ -134,7 +136,7 @@ class Repairs {
           })),
         ];
     }
-    for (const { volume, nodeId } of store.sorted('location', ({ identity }) => !identity)) {
+    for (const { volume, nodeId } of store.sorted('location', isCurrentVolume)) {
       if (nodeId === '' || store.get('node', nodeId) !== undefined) continue;
       const target = members.find(
         ({ id, isConnected }) => isConnected && !isDrained(store.get('node', id)),
@@ -250,9 +252,10 @@ function* unfinishedWork({ store }: World, { client }: Operator): Generator<stri
 }
 
 export function* unfinishedMoves(store: World['store']): Generator<string> {
-  for (const { volume, move, cleanups } of store.sorted('location')) {
+  for (const record of store.sorted('location')) {
+    const { volume, move, nodeId } = record;
     if (move !== undefined) yield `the move of ${volume} does not end: ${move.problem}`;
-    if (cleanups.length > 0) yield `the move of ${volume} is not cleaned up`;
+    if (awaitsNode(record)) yield `the former copy of ${volume} on ${nodeId} is not cleaned up`;
   }
 }
 

@@ -6,7 +6,14 @@ import { replicasOf, withReplicas } from '../../../../shared/model/service/repli
 import { STACK } from '../client.ts';
 import { isDrained } from '../oracle/facts.ts';
 import { restarted } from '../specs.ts';
-import { CHOICES, IMAGE_VOLUME, PATH_NODE, type Project, sourceIn, WEB_REPLICAS } from './project.ts';
+import {
+  CHOICES,
+  IMAGE_VOLUME,
+  PATH_NODE,
+  type Project,
+  sourceIn,
+  WEB_REPLICAS,
+} from './project.ts';
 import type { Session } from './session.ts';
 
 type Command = (session: Session) => Promise<unknown> | undefined;
@@ -113,7 +120,10 @@ export const COMMANDS = {
   },
   'scale the web server': scaleWeb,
   'autoscale a database': (it) =>
-    it.change(it.database(), (spec) => ({ ...spec, autoscale: it.service(it.web)?.spec?.autoscale })),
+    it.change(it.database(), (spec) => ({
+      ...spec,
+      autoscale: it.service(it.web)?.spec?.autoscale,
+    })),
   async 'sleep and wake'({ world }) {
     world.outside.queueLength = 0;
     await world.run(world.random.pick([5_000, 20_000]));
@@ -192,7 +202,9 @@ export const COMMANDS = {
     const { lastWrite = 0 } = world.host(nodeId).disk.volumes.get(volume) ?? {};
     if (world.hasFaults || isOpen(it.plan)) return;
     const isDone = () =>
-      it.nodesOf(it.web).some((id) => world.lineage.includes(world.host(id).disk.volumes.get(volume), lastWrite)) ||
+      it
+        .nodesOf(it.web)
+        .some((id) => world.lineage.includes(world.host(id).disk.volumes.get(volume), lastWrite)) ||
       !replicasOf(it.service(it.web)?.spec);
     await world.until(`${it.web} to return to ${nodeId}`, isDone, 60_000);
   },

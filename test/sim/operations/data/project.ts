@@ -159,17 +159,29 @@ export function specsOf(project: Project, stack: string, byDocker = false): Serv
   const shared = { ...labels, ...(isTogether && { [PLACE_GROUP_LABEL]: 'web' }) };
   return [
     ...Object.entries(sources).map(([name, source]) =>
-      spec(name, image, { '/var/lib/postgresql/data': source }, { labels: group, task: isPinned ? on(PATH_NODE) : {} }),
+      spec(
+        name,
+        image,
+        { '/var/lib/postgresql/data': source },
+        { labels: group, task: isPinned ? on(PATH_NODE) : {} },
+      ),
     ),
-    spec(web.key, WEB_IMAGE, { '/uploads': uploads, ...(media && { '/media': media }) }, {
-      replicas: web.replicas === 'autoscaled' ? 1 : web.replicas,
-      labels: { ...(web.replicas === 'autoscaled' && AUTOSCALED), ...shared },
-      task: {
-        networks: web.hasExternalNetwork ? [{ target: EXTERNAL_NETWORK }] : [],
-        ...(placement && { placement }),
+    spec(
+      web.key,
+      WEB_IMAGE,
+      { '/uploads': uploads, ...(media && { '/media': media }) },
+      {
+        replicas: web.replicas === 'autoscaled' ? 1 : web.replicas,
+        labels: { ...(web.replicas === 'autoscaled' && AUTOSCALED), ...shared },
+        task: {
+          networks: web.hasExternalNetwork ? [{ target: EXTERNAL_NETWORK }] : [],
+          ...(placement && { placement }),
+        },
       },
-    }),
-    ...(hasWorker ? [spec('worker', WORKER_IMAGE, { '/uploads': uploads }, { labels: shared })] : []),
+    ),
+    ...(hasWorker
+      ? [spec('worker', WORKER_IMAGE, { '/uploads': uploads }, { labels: shared })]
+      : []),
     ...(hasProxy ? [spec(PROXY, 'nginx:1', PROXY_SOURCES)] : []),
   ];
 }

@@ -9,8 +9,9 @@ import { STATE_CHANGES } from '../../../inventory/state-changes.ts';
 import { STACK } from '../client.ts';
 import { dataAlertRule } from '../oracle/data-alerts.ts';
 import { isDrained } from '../oracle/facts.ts';
-import { unfinishedMoves } from '../settle.ts';
+import { recordRule } from '../oracle/records.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
+import { unfinishedMoves } from '../settle.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
 import { COMMANDS, type CommandName } from './commands.ts';
@@ -33,7 +34,10 @@ export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
   const session = new Session(world, drawProject(random));
   session.writeChance = random.pick(WRITE_CHANCES);
   journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
-  world.observers.push(dataAlertRule(world, (service) => service.endsWith(`_${PROXY}`)));
+  world.observers.push(
+    recordRule(world),
+    dataAlertRule(world, (service) => service.endsWith(`_${PROXY}`)),
+  );
   return await outcomeOf(world, async () => {
     world.outside.queueLength = 1;
     await session.create('network', { name: EXTERNAL_NETWORK, driver: 'overlay' });
@@ -71,7 +75,13 @@ async function disturb(session: Session): Promise<void> {
   const { world } = session;
   const { random } = world;
   if (random.chance(0.25)) return world.changeLeader();
-  const service = random.pick([session.web, session.web, session.database(), session.database(), PROXY_SERVICE]);
+  const service = random.pick([
+    session.web,
+    session.web,
+    session.database(),
+    session.database(),
+    PROXY_SERVICE,
+  ]);
   // Without two of its three managers, the cluster has no leader.
   const hosts = random.chance(0.2)
     ? random.shuffled(world.managers).slice(0, 2)
@@ -112,16 +122,22 @@ async function settle(session: Session): Promise<void> {
     1_000,
   );
   for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
-  await world.until('the moves to end', () => [...unfinishedMoves(store)].length === 0, 600_000, 1_000);
+  await world.until(
+    'the moves to end',
+    () => [...unfinishedMoves(store)].length === 0,
+    600_000,
+    1_000,
+  );
   await world.run(2_000);
   session.checkStored();
   await session.uploads.checkVisible();
 }
 
-async function start(session: Session, { name, ...spec }: ServiceSpec): Promise<void> {
+async function start(session: Session, spec: ServiceSpec): Promise<void> {
+  const { name } = spec;
   const { world } = session;
   if (spec.task?.container?.image.includes('bad')) return;
-  if (replicasOf({ name, ...spec }) === 0) await session.change(name, (live) => withReplicas(live, 1));
+  if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
   const problemOf = (...kinds: string[]) =>
     [...world.store.all('alert')].find(
       ({ kind, subjectName }) => subjectName === name && kinds.includes(kind),

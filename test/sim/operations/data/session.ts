@@ -13,7 +13,15 @@ import { SlotData } from '../oracle/slot-data.ts';
 import type { Machine } from '../world/environment.ts';
 import { storageNames } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
-import { isScratch, type Project, sourceIn, specsOf, WEB_IMAGE, type Web, WORKER_IMAGE } from './project.ts';
+import {
+  isScratch,
+  type Project,
+  sourceIn,
+  specsOf,
+  WEB_IMAGE,
+  type Web,
+  WORKER_IMAGE,
+} from './project.ts';
 import { sourceOf, Writes } from './writes.ts';
 
 export const STACKS = [STACK, 'staging'] as const;

@@ -64,7 +64,8 @@ export class Writes {
   /** An operator has chosen a node's older copy. A task that is starting elsewhere still writes to the data before. */
   choose(stack: string, source: string, nodeId: string): void {
     for (const task of this.#world.store.all('task')) {
-      const isUser = task.serviceLabels[STACK_LABEL] === stack && sourceOf(task.spec, task.slot) === source;
+      const isUser =
+        task.serviceLabels[STACK_LABEL] === stack && sourceOf(task.spec, task.slot) === source;
       if (isUser && isOnNode(task) && task.nodeId !== nodeId && !this.#dataOfTask.has(task.id))
         this.#dataOfTask.set(task.id, this.#dataAt(stack, source));
     }

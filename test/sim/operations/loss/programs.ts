@@ -8,7 +8,10 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
-import { isAnonymousVolumeName, isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import {
+  isAnonymousVolumeName,
+  isBindVolumeName,
+} from '../../../../shared/model/volume/derived-volumes.ts';
 import { parseContentsQuery } from '../../../../shared/volumes/contents-request.ts';
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { contentsResponse } from '../../../support/server-loss.ts';
@@ -97,7 +100,8 @@ export class Programs {
     const isWriting = !this.silent.has(service);
     const store = (place: Omit<Place, 'service' | 'content'>) => {
       const key = place.taskId ? `${place.name} ${place.taskId}` : place.name;
-      const content = (place.taskId ? undefined : host.disk.open(key)) ?? places.get(key)?.content ?? { lastWrite: 0 };
+      const content = (place.taskId ? undefined : host.disk.open(key)) ??
+        places.get(key)?.content ?? { lastWrite: 0 };
       places.set(key, { ...place, service, content });
       return content;
     };

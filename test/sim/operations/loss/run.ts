@@ -4,6 +4,7 @@ import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Client, STACK } from '../client.ts';
 import { dataAlertRule } from '../oracle/data-alerts.ts';
+import { recordRule } from '../oracle/records.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
@@ -39,10 +40,20 @@ const RETURN_MS = 15_000;
 export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
   const isShop = seed % SHOP_EVERY === 0;
   const [managers, workers] = (isShop ? undefined : CLUSTERS[seed % CLUSTERS.length]) ?? [3, 0];
-  const world = await World.start({ seed, managers, workers, code, heartbeatMs: 2_000, reportsStorage: true });
+  const world = await World.start({
+    seed,
+    managers,
+    workers,
+    code,
+    heartbeatMs: 2_000,
+    reportsStorage: true,
+  });
   const { random, journal, store, clock } = world;
   const programs = new Programs(world);
-  world.observers.push(dataAlertRule(world, (service) => programs.isStateless(service)));
+  world.observers.push(
+    recordRule(world),
+    dataAlertRule(world, (service) => programs.isStateless(service)),
+  );
   return await outcomeOf(world, async () => {
     const keys = [...'abcde'].slice(0, random.between(1, 5));
     const isOfDocker = random.chance(0.3);

@@ -9,7 +9,10 @@ import {
   STACK_LABEL,
   STACK_MEANING_LABEL,
 } from '../../../../shared/labels/names.ts';
-import { anonymousVolumeSource, bindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import {
+  anonymousVolumeSource,
+  bindVolumeName,
+} from '../../../../shared/model/volume/derived-volumes.ts';
 import type { SeededRandom } from '../../random.ts';
 import { STACK } from '../client.ts';
 import { ROUTED_HOST, serviceSpec, stackSpec } from '../specs.ts';

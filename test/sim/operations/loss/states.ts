@@ -12,6 +12,7 @@ import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isRedundant } from '../../../../shared/replication/record.ts';
 import { type Client, STACK } from '../client.ts';
+import { isCurrentVolume } from '../oracle/facts.ts';
 import { withContainer } from '../specs.ts';
 import { CSI_DRIVER } from '../world/storage.ts';
 import type { World } from '../world/world.ts';
@@ -188,7 +189,7 @@ export const STATES: Readonly<Record<string, readonly [number, (scene: Scene) =>
 /** Starts to move or to convert a local volume, and returns during the transfer. Reports whether there is one. */
 export async function startTransfer({ world, client, specs }: Scene): Promise<boolean> {
   const { random, store } = world;
-  const records = [...store.all('location')].filter(({ volume, nodeId }) =>
+  const records = [...store.sorted('location', isCurrentVolume)].filter(({ volume, nodeId }) =>
     specs.some((spec) => sourceOf(spec) === volume && nodeId !== ''),
   );
   if (records.length === 0) return false;

@@ -5,6 +5,7 @@ import {
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { boundServices } from '../../../../shared/model/volume/copy-records.ts';
 import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
 import type { World } from '../world/world.ts';
@@ -160,7 +161,7 @@ function* disturbancesOf(view: ReadView, write: Write): Generator<string> {
     if (step) yield `a ${cause} stops ${taskName(task)} under the running step ${taskName(step)}`;
   }
   for (const [next, stored] of updatesOf(view, write, 'location')) {
-    const isHeld = next.services.some((name) => view.byName('service', name)?.hold);
+    const isHeld = boundServices(next).some((name) => view.byName('service', name)?.hold);
     if (isHeld && next.move && !next.move.isRequested && !stored.move)
       yield `${next.volume} of a held service begins to move`;
   }

@@ -4,6 +4,7 @@ import {
   TaskState,
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { boundServices, isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
 import { sourcesOf } from '../world/tasks.ts';
@@ -77,7 +78,7 @@ function isMarked(task: Task, source: string): boolean {
 
 /**
  * Decides when the ledger lets a volume continue without its acknowledged writes. That takes the operator's choice of a
- * copy, or the documented failover of the policy `prefer`, which the record lists for its alert.
+ * copy, or the documented failover of the policy `prefer`, which leaves a record for its alert.
  */
 export function dataRule(world: World): Observer {
   const failovers = new WeakMap<Write, Set<string>>();
@@ -91,7 +92,8 @@ export function dataRule(world: World): Observer {
       const { store } = world;
       const allowed = updatesOf(store, write, 'location').filter(
         ([next, stored]) =>
-          next.left.some(({ nodeId }) => nodeId === stored.nodeId) &&
+          isCurrentCopy(stored) &&
+          next.nodeId !== stored.nodeId &&
           !(interrupted.has(stored.id) && store.get('node', stored.nodeId)) &&
           mayFailOver(world, stored, store.get('node', stored.nodeId)),
       );
@@ -99,7 +101,7 @@ export function dataRule(world: World): Observer {
     },
     committed({ changes }, write) {
       for (const { table, object, previous } of changes) {
-        if (table !== 'location' || previous === undefined) continue;
+        if (table !== 'location' || previous === undefined || !isCurrentCopy(object)) continue;
         if (object.copyId !== previous.copyId) interrupted.delete(object.id);
         else if (previous.move?.toNodeId && object.move?.id !== previous.move.id)
           interrupted.set(object.id, object.nodeId);
@@ -108,7 +110,10 @@ export function dataRule(world: World): Observer {
       for (const { table, object, previous } of changes) {
         if (table !== 'location' || previous === undefined || object.copyId === previous.copyId)
           continue;
-        if (write.author !== 'control' && !failovers.get(write)?.has(object.id)) {
+        if (!isCurrentCopy(object)) continue;
+        const former = world.store.byKey('location', 'current', object.id);
+        const isListed = former.some(({ nodeId }) => nodeId === previous.nodeId);
+        if (write.author !== 'control' && !(isListed && failovers.get(write)?.has(object.id))) {
           if (object.isArriving) world.journal.count('moves completed');
           continue;
         }
@@ -132,10 +137,10 @@ export function dataRule(world: World): Observer {
 
 /** `prefer` does not fail over from a node whose absence is planned, or in the middle of a move. */
 function mayFailOver({ store }: World, location: VolumeLocation, node: Node | undefined): boolean {
-  const policies = location.services.map(
+  const policies = boundServices(location).map(
     (name) => store.byName('service', name)?.spec?.labels['shoal.place-volume'],
   );
-  if (isUp(node) || policies.some((policy) => (policy ?? 'prefer') !== 'prefer')) return false;
+  if (isUp(node) || policies.some((policy) => policy !== 'prefer')) return false;
   const isExpected =
     location.move !== undefined ||
     location.isArriving ||

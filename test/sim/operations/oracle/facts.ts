@@ -1,4 +1,5 @@
 // The oracle's own reading of the store. No file in this directory imports `manager/safety`.
+
 import type { ReadView, Tables } from '../../../../manager/store/types.ts';
 import {
   MovePhase,
@@ -10,6 +11,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { boundServices, isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import type { Write } from '../world/environment.ts';
 
 export const GROUP_LABEL = 'shoal.availability-group';
@@ -50,6 +52,11 @@ export function isStopGranted(view: ReadView, task: Task): boolean {
   );
 }
 
+/** Reports whether a record is that of the current copy of a volume, and not of a host path. */
+export function isCurrentVolume(record: Tables['location']): boolean {
+  return isCurrentCopy(record) && !record.volume.startsWith('/');
+}
+
 /** Returns the records on a task's node of its own volumes, and of those of its placement group. */
 export function locationsOf(
   view: ReadView,
@@ -64,7 +71,7 @@ export function locationsOf(
       (one) =>
         one.nodeId === nodeId &&
         (localVolumes?.uses.some(({ name }) => name === one.volume) ||
-          one.services.some(isInGroup)),
+          boundServices(one).some(isInGroup)),
     );
 }
 

@@ -5,6 +5,7 @@ import { dataRule, oneWriterRule } from './data.ts';
 import { deferredWorkRule } from './deferred-work.ts';
 import { moveRule } from './moves.ts';
 import { problemRule } from './problems.ts';
+import { recordRule } from './records.ts';
 import { spreadRule } from './spread.ts';
 import { workingCopyRule } from './working-copy.ts';
 
@@ -18,6 +19,7 @@ const RULES = [
   interruptionRule,
   deferredWorkRule,
   dataRule,
+  recordRule,
   problemRule,
   spreadRule,
   moveRule,

@@ -339,7 +339,8 @@ export function hasSeparateCopies(spec: ServiceSpec | undefined): boolean {
   const { labels, task, mode, autoscale } = spec;
   if (mode?.$case.startsWith('global')) return true;
   if (PLACE_COPIES_LABEL in labels) return labels[PLACE_COPIES_LABEL] === 'per-node';
-  const hasSeveral = (replicasOf(spec) ?? 1) > 1 || autoscale !== undefined || 'autoscale.max' in labels;
+  const hasSeveral =
+    (replicasOf(spec) ?? 1) > 1 || autoscale !== undefined || 'autoscale.max' in labels;
   return hasSeveral && (!(STACK_MEANING_LABEL in labels) || !!task?.placement?.maxReplicasPerNode);
 }
 

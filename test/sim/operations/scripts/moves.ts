@@ -1,8 +1,10 @@
 // Moves of local volumes, for a placement group and for a service with one volume for each slot.
+
 import { isShoalError } from '../../../../shared/errors.ts';
+import { awaitsNode } from '../../../../shared/model/volume/copy-records.ts';
 import { stepClock } from '../../clock-steps.ts';
 import { Client } from '../client.ts';
-import { isDrained } from '../oracle/facts.ts';
+import { isCurrentVolume, isDrained } from '../oracle/facts.ts';
 import { startCluster } from '../oracle/rules.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import { restarted, serviceSpec } from '../specs.ts';
@@ -138,7 +140,7 @@ async function settle(
   for (const id of NODES) world.host(id).repair();
   const replicas = { ...Object.fromEntries(GROUP.map((name) => [name, 1])), ...others };
   const isSettled = () =>
-    [...store.all('location')].every(({ move, cleanups }) => !move && cleanups.length === 0) &&
+    [...store.all('location')].every((one) => !one.move && !awaitsNode(one)) &&
     Object.entries(replicas).every(([name, count]) => {
       const nodes = client.nodesOf(name);
       return nodes.length === count && !nodes.some((id) => isDrained(store.get('node', id)));
@@ -149,7 +151,7 @@ async function settle(
   }
   if (new Set(GROUP.flatMap((name) => client.nodesOf(name))).size > 1)
     world.fail('moves', 'the group is split');
-  for (const { volume, nodeId } of store.sorted('location', ({ identity }) => !identity)) {
+  for (const { volume, nodeId } of store.sorted('location', isCurrentVolume)) {
     for (const id of NODES) {
       const copy = world.host(id).disk.volumes.get(volume);
       if (id !== nodeId && copy?.movedTo === '' && !world.ledger.isAbandoned(volume, copy.id))

@@ -1,5 +1,8 @@
 import { CopyStart, type LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { isAnonymousVolumeName, isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import {
+  isAnonymousVolumeName,
+  isBindVolumeName,
+} from '../../../../shared/model/volume/derived-volumes.ts';
 
 /** `lastWrite` identifies the newest write that the copy contains. It is 0 for an empty copy. */
 type Copy = { id: string; lastWrite: number; movedTo: string };

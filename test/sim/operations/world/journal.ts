@@ -1,6 +1,8 @@
 import type { Change } from '../../../../manager/store/types.ts';
 import type { Clock } from '../../../../shared/clock.ts';
 import {
+  CopyStart,
+  CopyState,
   MovePhase,
   NodeAvailability,
   NodeState,
@@ -89,18 +91,27 @@ function summarize({ table, object }: Change): string | undefined {
       ];
       const problems = [description?.overlayReach && 'unreachable', description?.diskPressure];
       const written = (description?.written?.volumes ?? []).map(({ name }) => `written:${name}`);
-      return words(id, ...states, ...problems, ...written, record?.phase, record?.note, record?.error);
+      return words(
+        id,
+        ...states,
+        ...problems,
+        ...written,
+        record?.phase,
+        record?.note,
+        record?.error,
+      );
     }
     case 'location': {
-      const { volume, nodeId, copyId, move, isArriving, left } = object;
+      const { volume, nodeId, copyId, move, isArriving, state, bindings, start } = object;
       const moving = move && `${nameIn(MovePhase, move.phase)} ${move.toNodeId} ${move.problem}`;
-      const leftOn = left.map((one) => `left@${one.nodeId}`);
+      const slots = bindings.map(({ service, slot }) => `${service}.${slot}`);
       return words(
         `${volume}@${nodeId}`,
         copyId.slice(0, 4),
+        state ? nameIn(CopyState, state) : nameIn(CopyStart, start),
         moving,
         isArriving && 'arriving',
-        ...leftOn,
+        ...slots,
       );
     }
     case 'alert':
