@@ -39,7 +39,7 @@ import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';
 import { type Arrival, followRedirects, type Site } from './redirects.ts';
-import { authorityOf, type Target } from './targets.ts';
+import { authorityOf, isProbedByName, type Target } from './targets.ts';
 
 export type ProbeDeps = Readonly<{ store: ReadView; clock: Clock; log: Log; getFromNode: NodeGet }>;
 
@@ -227,15 +227,19 @@ async function send(
 
 function visitOf(
   service: Service,
-  { route, port, isHttp }: Target,
+  target: Target,
   { task, site }: Plan,
   arrival: Arrival,
   atMs: number,
 ): Visit {
   const { id, spec } = service;
+  const { route, port, isHttp } = target;
   const { status, title, path, location } = arrival;
   const host = route ? authorityOf(service, route) : site.url.host;
   const error = route?.internal ? internalErrorOf(route, arrival) : errorOf(arrival);
+  const mayBeOtherProtocol = status === 0 && port && !isHttp;
+  // A site such as Django rejects a node's address as its host. The visit of its route shows whether the page works.
+  const rejectsAddress = status === 400 && isProbedByName(service, target);
   // A probe skips the guards, and the caller may not be allowed to pass them.
   const isGuarded = route && (route.basicAuth || route.forwardAuth || route.allow.length > 0);
   return {
@@ -248,7 +252,7 @@ function visitOf(
     title: isGuarded ? '' : title,
     path: route && path === (route.path.slice(route.stripPrefix.length) || '/') ? '/' : path,
     location,
-    error: status === 0 && port && !isHttp ? undefined : error,
+    error: mayBeOtherProtocol || rejectsAddress ? undefined : error,
     taskId: task.id,
     atMs,
   };

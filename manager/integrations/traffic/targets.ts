@@ -34,6 +34,14 @@ export function targetsOf(service: Service): Target[] {
   return [...new Map(all.map((target) => [target.key, target])).values()];
 }
 
+/** Reports whether the probe of a route requests the same page as that of a published port, under the site's own host name. */
+export function isProbedByName(service: Service, { port, path }: Target): boolean {
+  return targetsOf(service).some(
+    ({ route, path: other }) =>
+      route !== undefined && !route.internal && route.port === port?.targetPort && other === path,
+  );
+}
+
 /** A route or a published port that receives no probes. */
 export type Unprobed = Pick<Target, 'route' | 'port'> & Readonly<{ reason: string }>;
 

@@ -1,12 +1,15 @@
 import test from 'ava';
-import { targetsOf } from '../../../../manager/integrations/traffic/targets.ts';
+import { isProbedByName, targetsOf } from '../../../../manager/integrations/traffic/targets.ts';
 import { serviceFixture } from '../../../support/objects.ts';
 
-function keys(mapping: string, labels: Record<string, string> = {}): string[] {
+function publishing(mapping: string, labels: Record<string, string>) {
   const [published, target, protocol = 'tcp'] = mapping.split(/[:/]/);
   const ports = [{ publishedPort: Number(published), targetPort: Number(target), protocol }];
-  const service = serviceFixture({ spec: { name: 'web', labels }, endpoint: { ports } });
-  return targetsOf(service).map(({ key }) => key);
+  return serviceFixture({ spec: { name: 'web', labels }, endpoint: { ports } });
+}
+
+function keys(mapping: string, labels: Record<string, string> = {}): string[] {
+  return targetsOf(publishing(mapping, labels)).map(({ key }) => key);
 }
 
 test('targetsOf() selects a published port only with evidence of plain HTTP', (t) => {
@@ -26,4 +29,17 @@ test('targetsOf() applies the label, and the rules of a route that has the same 
   ]);
   t.deepEqual(keys('80:1234', { ...route, 'shoal.http.probe': 'false' }), []);
   t.deepEqual(keys('80:1234', { ...route, 'shoal.http.protocol': 'grpc' }), []);
+});
+
+test('isProbedByName() holds only for a port whose page a public route requests too', (t) => {
+  const probed = (mapping: string, labels: Record<string, string>) => {
+    const service = publishing(mapping, labels);
+    return targetsOf(service).map((target) => isProbedByName(service, target));
+  };
+  const route = { 'shoal.http.host': 'shop.test' };
+  t.deepEqual(probed('8000:80', route), [false, true]);
+  t.deepEqual(probed('8000:80', {}), [false]);
+  t.deepEqual(probed('8000:3000', route), [false, false]);
+  t.deepEqual(probed('8000:80', { ...route, 'shoal.port-probe': '/up' }), [false, false]);
+  t.deepEqual(probed('8000:80', { 'shoal.http.internal': 'true' }), [false, false]);
 });
