@@ -113,14 +113,18 @@ test('a restore on another node ends the wait, but does not replace data that is
 
 test('prefer fails over, reports it, and returns to all old volumes with one request', async (t) => {
   const { world, client } = await withDatabase({ data: ['data', 'wal'], labels: policy('prefer') });
-  const before = record(world);
+  const events: (string | undefined)[] = [];
+  world.observers.push({
+    committed: ({ changes }) => {
+      for (const { table, previous, object } of changes)
+        if (table === 'location') events.push(locationEvent(previous, object)?.action);
+    },
+  });
   world.host('n1').die();
   const old = new Map(world.ledger.acknowledged);
   await world.run(5_000);
   t.deepEqual(client.nodesOf('db'), ['n0']);
-  t.like(locationEvent(before, record(world) as NonNullable<typeof before>), {
-    action: 'start-empty',
-  });
+  t.deepEqual(events.filter(Boolean), ['start-empty', 'start-empty']);
   t.regex(dataLeftBehind(world.store, database(client)).remedy ?? '', /"shoal volume use \w+ n1"/);
   await t.throwsAsync(client.changeLocation('use', 'data', 'n1'), { message: /n1 is down/ });
   await recover(world, 'n1');
@@ -510,6 +514,7 @@ test('a replacement keeps the data that a failover has left, and the content for
     serviceSpec('db', 'db:1', { data: ['data'], labels: policy('prefer') }),
   );
   await world.run(1_000);
+  Object.assign(world.host(first).disk.volumes.get('data') ?? {}, { lastWrite: 1 });
   world.host(first).die();
   await world.until('the failover', () => client.nodesOf('db').some((id) => id !== first));
   world.host(first).repair();

@@ -1,5 +1,5 @@
 // The rules for a volume that several replicas mount by one name, one scenario each. The oracle checks every write.
-import test, { type ExecutionContext } from 'ava';
+import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
@@ -9,12 +9,11 @@ import { CopyState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { Client, STACK } from './client.ts';
-import { Uploads } from './data/uploads.ts';
-import { restarted, type SpecOptions, serviceSpec, stackSpec } from './specs.ts';
+import { PER_NODE, Site } from './scripts/site.ts';
+import { restarted, serviceSpec, stackSpec } from './specs.ts';
 import { World } from './world/world.ts';
 
 const ONE_COPY = { 'shoal.place-copies': 'one' };
-const PER_NODE = { 'shoal.place-copies': 'per-node' };
 const AUTOSCALED = {
   ...PER_NODE,
   'autoscale.min': '0',
@@ -25,68 +24,8 @@ const AUTOSCALED = {
   'autoscale.cooldown-to-zero': '3s',
 };
 
-class Site extends Client {
-  readonly world: World;
-  readonly uploads: Uploads;
-
-  static async open(t: ExecutionContext, workers = 3): Promise<Site> {
-    const site = new Site(await World.start({ managers: 0, workers }));
-    t.teardown(() => site.uploads.checkStored());
-    return site;
-  }
-
-  private constructor(world: World) {
-    super(world);
-    this.world = world;
-    this.uploads = new Uploads(world);
-    world.ledger.write = (host, task) => this.uploads.write(host, task);
-    world.outside.queueLength = 1;
-  }
-
-  get nodes(): string[] {
-    return this.nodesOf('web');
-  }
-
-  /** The nodes of the volume's records. */
-  get copies(): string[] {
-    return this.world.store
-      .byKey('location', 'volume', 'uploads')
-      .map(({ nodeId }) => nodeId)
-      .sort();
-  }
-
-  get problem() {
-    return dataLeftBehind(this.world.store, this.service('web') as Service);
-  }
-
-  async startWeb(options: SpecOptions): Promise<string> {
-    const [first = ''] = await this.start(
-      serviceSpec('web', 'web:1', { data: ['uploads'], labels: PER_NODE, ...options }),
-    );
-    await this.world.run(2_000);
-    return first;
-  }
-
-  async load(replicas: number): Promise<void> {
-    this.world.outside.queueLength = replicas;
-    await this.world.until(`${replicas} replicas`, () => this.nodes.length === replicas);
-    await this.world.run(3_000);
-  }
-
-  async drainNode(id: string): Promise<void> {
-    await this.drain(id);
-    await this.world.run(15_000);
-  }
-
-  async use(id: string): Promise<void> {
-    await this.changeLocation('use', 'uploads', id);
-    this.uploads.choose('web', 'uploads', id);
-    await this.world.run(5_000);
-  }
-}
-
 test('a drain moves the only copy of an autoscaled service, also while it sleeps', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ labels: AUTOSCALED });
   await site.drainNode(first);
   const [second = ''] = site.nodes;
@@ -95,22 +34,22 @@ test('a drain moves the only copy of an autoscaled service, also while it sleeps
   await site.load(0);
   await site.drainNode(second);
   await site.load(1);
-  t.deepEqual(site.uploads.holdersOf('uploads'), site.nodes);
+  t.deepEqual(site.holdersOf('uploads'), site.nodes);
   t.deepEqual(site.problem, {});
 });
 
 test('a drain moves the only copy with all the replicas that use it', async (t) => {
-  const site = await Site.open(t, 2);
+  const site = await Site.open(2);
   await site.drain('n1');
   await site.startWeb({ replicas: 3 });
   await site.activate('n1');
   await site.drainNode('n0');
   t.deepEqual(site.nodes, ['n1', 'n1', 'n1']);
-  t.deepEqual(site.uploads.holdersOf('uploads'), ['n1']);
+  t.deepEqual(site.holdersOf('uploads'), ['n1']);
 });
 
 test('a replica that returns to the source of a move does not mount the outdated copy', async (t) => {
-  const site = await Site.open(t, 2);
+  const site = await Site.open(2);
   const first = await site.startWeb({ labels: AUTOSCALED });
   await site.drainNode(first);
   await site.activate(first);
@@ -120,7 +59,7 @@ test('a replica that returns to the source of a move does not mount the outdated
 });
 
 test('a failover reports the copy that it leaves, and "volume use" returns to it', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ labels: AUTOSCALED });
   site.world.host(first).die();
   await site.world.run(22_000);
@@ -138,7 +77,7 @@ test('a failover reports the copy that it leaves, and "volume use" returns to it
 });
 
 test('a drain leaves one of several copies, and the remedy activates its node', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ replicas: 2 });
   await site.drainNode(first);
   t.is(site.nodes.length, 2);
@@ -152,7 +91,7 @@ test('a drain leaves one of several copies, and the remedy activates its node', 
 });
 
 test('a left copy can be moved, and then be chosen', async (t) => {
-  const site = await Site.open(t, 4);
+  const site = await Site.open(4);
   const first = await site.startWeb({ replicas: 2 });
   await site.drainNode(first);
   const node = ['n0', 'n1', 'n2', 'n3'].find((id) => !site.copies.includes(id)) ?? '';
@@ -160,13 +99,13 @@ test('a left copy can be moved, and then be chosen', async (t) => {
     control.changeVolumeLocation({ action: 'move', volume: 'uploads', node, fromNode: first }),
   );
   await site.world.run(15_000);
-  t.true(site.uploads.holdersOf('uploads').includes(node));
+  t.true(site.holdersOf('uploads').includes(node));
   await site.use(node);
   t.true(site.nodes.includes(node));
 });
 
 test('the choice of another copy gives up the one on a drained node', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ replicas: 2 });
   await site.drainNode(first);
   t.true(isNeededCopy(site.world.store, 'uploads', first));
@@ -177,7 +116,7 @@ test('the choice of another copy gives up the one on a drained node', async (t) 
 });
 
 test('the copy of a removed node does not keep a drain from moving the remaining one', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ labels: AUTOSCALED });
   site.world.depart(site.world.host(first));
   await site.world.run(22_000);
@@ -191,7 +130,7 @@ test('the copy of a removed node does not keep a drain from moving the remaining
 });
 
 test("a provisioned host with a replica's copy is removed only by force", async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ replicas: 2 });
   await site.updateNode(first, { labels: { [POOL_HOST_LABEL]: 'shoal-a' } });
   site.world.depart(site.world.host(first));
@@ -201,7 +140,7 @@ test("a provisioned host with a replica's copy is removed only by force", async 
 });
 
 test('a stack is deleted with the copies of all its replicas, and can be deployed again', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const volume = { labels: { [STACK_LABEL]: STACK } };
   const mounts = [{ type: 'volume', source: 'shop_files', target: '/data', volume }];
   const deploy = () =>
@@ -218,7 +157,6 @@ test('a stack is deleted with the copies of all its replicas, and can be deploye
     api.listData({ stack: STACK, detail: 'names' }),
   );
   await site.callReleases((api) => api.deleteData({ stack: STACK, fingerprint }));
-  for (const write of writes()) site.uploads.forget(write, false);
   await site.world.run(30_000);
   t.is(writes().length, 1);
   await deploy();
@@ -249,21 +187,21 @@ test('replicas that share one copy fail over together once it is replicated', as
 });
 
 test('a copy that a burst has left empty does not count', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ labels: AUTOSCALED });
   site.world.ledger.write = (host, task) => {
-    if (task.slot === 1) site.uploads.write(host, task);
+    if (task.slot === 1) site.write(host, task);
   };
   await site.load(3);
   t.is(site.copies.length, 3);
   await site.load(1);
   t.deepEqual(site.copies, [first]);
   await site.drainNode(first);
-  t.deepEqual(site.uploads.holdersOf('uploads'), site.nodes);
+  t.deepEqual(site.holdersOf('uploads'), site.nodes);
 });
 
 test('a requested move takes one of several copies, and only its replica', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   await site.startWeb({ replicas: 2 });
   const [fromNode = '', other = ''] = site.nodes;
   const node = ['n0', 'n1', 'n2'].find((id) => !site.nodes.includes(id)) ?? '';
@@ -274,12 +212,12 @@ test('a requested move takes one of several copies, and only its replica', async
   await site.world.run(15_000);
   t.deepEqual(site.nodes, [node, other]);
   t.is(site.ready('web')[1]?.id, kept);
-  t.deepEqual(site.uploads.holdersOf('uploads'), [node, other].sort());
+  t.deepEqual(site.holdersOf('uploads'), [node, other].sort());
   t.deepEqual(site.problem, {});
 });
 
 test('replicas that share one copy run beside it, move with it and wait for it', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ labels: ONE_COPY, replicas: 3 });
   t.deepEqual(site.nodes, [first, first, first]);
   await site.drainNode(first);
@@ -295,7 +233,7 @@ test('replicas that share one copy run beside it, move with it and wait for it',
 });
 
 test('replicas that come to share one copy keep that of the first, and report the others', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   const first = await site.startWeb({ replicas: 3 });
   await site.update('web', (spec) => ({ ...spec, labels: ONE_COPY }));
   await site.world.run(10_000);
@@ -306,7 +244,7 @@ test('replicas that come to share one copy keep that of the first, and report th
 });
 
 test('the copy of a former replica does not block the drain of a single one', async (t) => {
-  const site = await Site.open(t, 2);
+  const site = await Site.open(2);
   const first = await site.startWeb({ replicas: 2 });
   await site.update('web', (spec) => withReplicas(spec, 1));
   await site.world.run(5_000);
@@ -316,7 +254,7 @@ test('the copy of a former replica does not block the drain of a single one', as
 });
 
 test('the last replica keeps its own copy', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   await site.startWeb({ replicas: 3 });
   const [, second] = site.nodes;
   await site.update('web', restarted);
@@ -328,7 +266,7 @@ test('the last replica keeps its own copy', async (t) => {
 });
 
 test('copies without records are recorded where they are, and nothing moves', async (t) => {
-  const site = await Site.open(t);
+  const site = await Site.open();
   await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));
   await site.world.run(2_000);
   const running = site.ready('api').map(({ id }) => id);
@@ -347,7 +285,7 @@ test('copies without records are recorded where they are, and nothing moves', as
       .byKey('location', 'volume', 'files')
       .map(({ nodeId }) => nodeId)
       .sort(),
-    site.uploads.holdersOf('files'),
+    site.holdersOf('files'),
   );
   t.deepEqual(
     site.ready('api').map(({ id }) => id),
@@ -358,7 +296,7 @@ test('copies without records are recorded where they are, and nothing moves', as
 
 for (const node of ['n0', 'n1'])
   test(`a renamed service with its data on ${node} shares a new volume with replicas`, async (t) => {
-    const site = await Site.open(t, 2);
+    const site = await Site.open(2);
     site.world.ledger.write = () => undefined;
     const labels = { 'shoal.place-volume': 'follow' };
     const web = (shared: string) =>

@@ -58,7 +58,7 @@ async function start(volumes: readonly string[], labels: object = COMPOSE) {
 }
 
 test('an unwritten file fails over without an alert, and its old copy becomes outdated', async (t) => {
-  const { host, record, report, failsOver, repair, notices } = await start([BIND]);
+  const { world, host, record, report, failsOver, repair, notices } = await start([BIND]);
   await report(false);
   t.true(await failsOver());
   t.deepEqual(notices(), [false, false]);
@@ -82,6 +82,7 @@ test('a write after the last report is listed as left when the node returns', as
     await report(isDirectory);
     t.true(await failsOver());
     host.disk.unwritten.clear();
+    Object.assign(host.disk.volumes.get(BIND) ?? {}, { lastWrite: 1 });
     await repair();
     t.deepEqual([notices(), host.disk.volumes.get(BIND)?.movedTo], [[true, true], '']);
   }

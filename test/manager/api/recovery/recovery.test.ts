@@ -9,7 +9,7 @@ import { createService } from '../../../../manager/api/control/services/services
 import { beginRecovery } from '../../../../manager/api/recovery/begin.ts';
 import { withNewNodes } from '../../../../manager/api/recovery/constraints.ts';
 import { holdServicesWithData } from '../../../../manager/api/recovery/hold-restored.ts';
-import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, removeAction } from '../../../../manager/store/tables.ts';
 import {
   Cluster,
   type Node,
@@ -49,12 +49,7 @@ function newNode(id: string, address = '10.0.0.9'): Node {
 }
 
 /** Runs the services on two nodes, and then restores that state with the new nodes a and b. */
-async function restored(
-  t: ExecutionContext,
-  specs: readonly Spec[],
-  hasRecords = true,
-  isRecovery = true,
-) {
+async function restored(t: ExecutionContext, specs: readonly Spec[], isRecovery = true) {
   const cluster = await SimulatedCluster.start({ nodes: 2 });
   t.teardown(() => cluster.stopLeading());
   const { store, writer, random, consensus, clock } = cluster.fixture;
@@ -68,14 +63,6 @@ async function restored(
   const before = ids.map(nodesOf);
   await cluster.stopLeading();
   for (const id of LOST) await cluster.down(id);
-  if (!hasRecords) {
-    await writer.write([
-      ...[...store.all('location')].map(({ id }) => removeAction('location', id)),
-      ...[...store.all('task')].map((one) =>
-        updateAction('task', { ...one, localVolumes: undefined }),
-      ),
-    ]);
-  }
   const own = { nodeId: 'own', advertiseAddress: 'own:2377', raftAdvertiseAddress: 'own:7946' };
   await writer.write(restoredObjects(store, own, 'raft', 'own'));
   const context = { nowMs: cluster.nowMs, newId: () => newId(random) };
@@ -89,7 +76,14 @@ async function restored(
     ...['a', 'b'].map((id) => createAction('node', newNode(id))),
   ]);
   cluster.lead();
-  const deps = partialFake<ControlDeps>({ store, writer, random, consensus, clock });
+  const deps = partialFake<ControlDeps>({
+    store,
+    writer,
+    random,
+    consensus,
+    clock,
+    isDeploymentCheck: false,
+  });
   const change = (request: Partial<ChangeRecoveryRequest>) =>
     changeRecovery(deps, ChangeRecoveryRequest.fromPartial(request));
   const replace = (replacements = PAIRS) => change({ action: 'replace-nodes', replacements });
@@ -121,41 +115,39 @@ const SERVICES: readonly Spec[] = [
   },
 ];
 
-for (const hasRecords of [true, false]) {
-  test(`each task waits for its release, and starts on the replacement of its node (records: ${hasRecords})`, async (t) => {
-    const the = await restored(t, SERVICES, hasRecords);
-    const { cluster, store, ids, change } = the;
-    await cluster.run(1000);
-    await t.throwsAsync(change({ action: 'release', name: ids[0] ?? '' }), {
-      message: /not replaced/,
-    });
-    await the.replace();
-    await the.replace(PAIRS.map((pair) => ({ ...pair, newId: 'a' })));
-    await change({ action: 'explain', name: ids[0] ?? '', reason: 'volume data is not restored' });
-    await cluster.stopLeading();
-    cluster.lead();
-    await cluster.run(3000);
-    t.deepEqual(the.assigned(), []);
-    t.deepEqual(
-      [...store.sorted('node')].map(({ id }) => id),
-      ['a', 'b'],
-    );
-    t.false([...store.all('node')].some(({ spec }) => spec?.labels[SSH_ADDRESS_LABEL]));
-    const [task] = explainService(cluster.fixture, ids[0] ?? '').tasks;
-    t.regex(task?.reason ?? '', /^held for recovery: volume data is not restored/);
-    await t.throwsAsync(change({ action: 'finish' }), { message: /is still held/ });
-
-    for (const name of ids.toReversed()) await change({ action: 'release', name });
-    await change({ action: 'finish' });
-    await cluster.run(2000);
-    const expected = the.before.map((nodes) => nodes.map((id) => (id === LOST[0] ? 'a' : 'b')));
-    t.deepEqual(
-      expected.map(({ length }) => length),
-      [1, 1, 1, 2, 2],
-    );
-    t.deepEqual(ids.map(the.nodesOf), expected);
+test(`each task waits for its release, and starts on the replacement of its node`, async (t) => {
+  const the = await restored(t, SERVICES);
+  const { cluster, store, ids, change } = the;
+  await cluster.run(1000);
+  await t.throwsAsync(change({ action: 'release', name: ids[0] ?? '' }), {
+    message: /not replaced/,
   });
-}
+  await the.replace();
+  await the.replace(PAIRS.map((pair) => ({ ...pair, newId: 'a' })));
+  await change({ action: 'explain', name: ids[0] ?? '', reason: 'volume data is not restored' });
+  await cluster.stopLeading();
+  cluster.lead();
+  await cluster.run(3000);
+  t.deepEqual(the.assigned(), []);
+  t.deepEqual(
+    [...store.sorted('node')].map(({ id }) => id),
+    ['a', 'b'],
+  );
+  t.false([...store.all('node')].some(({ spec }) => spec?.labels[SSH_ADDRESS_LABEL]));
+  const [task] = explainService(cluster.fixture, ids[0] ?? '').tasks;
+  t.regex(task?.reason ?? '', /^held for recovery: volume data is not restored/);
+  await t.throwsAsync(change({ action: 'finish' }), { message: /is still held/ });
+
+  for (const name of ids.toReversed()) await change({ action: 'release', name });
+  await change({ action: 'finish' });
+  await cluster.run(2000);
+  const expected = the.before.map((nodes) => nodes.map((id) => (id === LOST[0] ? 'a' : 'b')));
+  t.deepEqual(
+    expected.map(({ length }) => length),
+    [1, 1, 1, 2, 2],
+  );
+  t.deepEqual(ids.map(the.nodesOf), expected);
+});
 
 test('a new task follows the last task of its slot, even if the clock has stepped back', async (t) => {
   const service = serviceFixture({ spec: { task: { container: DATA } } });
@@ -179,7 +171,7 @@ test('a replacement is rejected if it would merge two volumes, or if its node is
   const pinned = (id: string) => ({
     task: { container: DATA, placement: { constraints: [`node.id==${id}`] } },
   });
-  const { cluster, replace, store } = await restored(t, LOST.map(pinned), false);
+  const { cluster, replace, store } = await restored(t, LOST.map(pinned));
   await t.throwsAsync(replace(PAIRS.map((pair) => ({ ...pair, newId: 'a' }))), {
     message: /separate volumes named data/,
   });
@@ -255,7 +247,7 @@ test('a restore without a recovery holds the services with data until each is re
     mounting({ type: 'bind', source: '/var/run/docker.sock' }),
     mounting({ type: 'tmpfs' }),
   ];
-  const { cluster, ids, change, assigned } = await restored(t, specs, true, false);
+  const { cluster, ids, change, assigned } = await restored(t, specs, false);
   const [writer = ''] = ids;
   const started = () => ids.map((id) => assigned().some(({ serviceId }) => serviceId === id));
   await cluster.run(3000);

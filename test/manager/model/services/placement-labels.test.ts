@@ -42,7 +42,7 @@ test('placementOf() parses placement labels and returns undefined without them',
     displaces: 3,
     group: '',
     'group-reserve': { nanoCpus: 0, memoryBytes: 0 },
-    volume: 'prefer',
-    copies: 'per-node',
+    volume: 'follow',
+    copies: '',
   });
 });

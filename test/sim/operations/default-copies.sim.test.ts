@@ -1,0 +1,179 @@
+// What happens to data under default settings, one scenario each. The oracle checks the records after every commit.
+import test from 'ava';
+import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { PER_NODE, Site } from './scripts/site.ts';
+import { restarted, type SpecOptions, serviceSpec } from './specs.ts';
+
+const COMPOSE = { 'shoal.lifecycle': 'compose' };
+const PATH = '/srv/uploads';
+const mounting = (type: string, source: string, target: string): SpecOptions['task'] => ({
+  container: { mounts: [{ type, source, target }] },
+});
+
+async function scale(site: Site, replicas: number): Promise<void> {
+  await site.update('web', (spec) => withReplicas(spec, replicas));
+  await site.world.run(5_000);
+}
+
+async function lose(site: Site, id: string): Promise<void> {
+  site.world.host(id).die();
+  await site.world.run(30_000);
+}
+
+async function repair(site: Site, id: string): Promise<void> {
+  site.world.host(id).repair();
+  await site.world.run(15_000);
+}
+
+async function choose(site: Site, action: string, volume: string, node: string, fromNode = '') {
+  await site.call((control) => control.changeVolumeLocation({ action, volume, node, fromNode }));
+  await site.world.run(10_000);
+}
+
+test('added replicas and other services run beside the one copy of a named volume', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: COMPOSE });
+  await scale(site, 3);
+  await site.start(
+    serviceSpec('worker', 'web:1', { labels: COMPOSE, replicas: 2, data: ['uploads'] }),
+  );
+  const nodes = () => [...site.nodes, ...site.nodesOf('worker')];
+  t.deepEqual(nodes(), Array(5).fill(first));
+  await site.drainNode(first);
+  const [second = ''] = site.copies;
+  t.not(second, first);
+  t.deepEqual([nodes(), site.holdersOf('uploads')], [Array(5).fill(second), [second]]);
+  await lose(site, second);
+  t.deepEqual(nodes(), []);
+  await repair(site, second);
+  t.deepEqual([nodes(), site.problem], [Array(5).fill(second), {}]);
+});
+
+test("a replica from Docker's client waits for its separate copy, until the operator gives that up", async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {}, replicas: 3 });
+  t.deepEqual(site.copies, ['n0', 'n1', 'n2']);
+  await lose(site, first);
+  t.is(site.nodes.length, 2);
+  await repair(site, first);
+  t.is(site.nodes[0], first);
+  await lose(site, first);
+  await choose(site, 'empty', 'uploads', '');
+  t.deepEqual(
+    [site.nodes.length, site.copies, site.problem],
+    [3, [...new Set(site.nodes)].sort(), {}],
+  );
+});
+
+test('a drain moves a separate copy to a node without one', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {}, replicas: 2 });
+  await site.drainNode(first);
+  t.false(site.nodes.includes(first));
+  t.deepEqual([site.holdersOf('uploads'), site.problem], [site.nodes.toSorted(), {}]);
+});
+
+test('a replica stays on a drained node if every other node has a separate copy', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {}, replicas: 3 });
+  await site.drainNode(first);
+  const [own, second = ''] = site.nodes;
+  t.is(own, first);
+  await choose(site, 'use', 'uploads', second, first);
+  t.deepEqual([site.nodes[0], site.problem], [second, {}]);
+});
+
+test('a drain gives up a separate copy that is empty', async (t) => {
+  const site = await Site.open();
+  site.world.ledger.write = () => undefined;
+  const first = await site.startWeb({ labels: {}, replicas: 3 });
+  await site.drainNode(first);
+  t.deepEqual([site.nodes.length, site.nodes.includes(first), site.problem], [3, false, {}]);
+});
+
+test('a service that has several copies keeps them, and its added replicas join the first', async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ labels: PER_NODE, replicas: 2 });
+  const [first = '', second = ''] = site.nodes;
+  const ids = () => site.ready('web').map(({ id }) => id);
+  const before = ids();
+  await site.update('web', (spec) => ({ ...spec, labels: COMPOSE }));
+  await site.world.run(5_000);
+  t.deepEqual(ids(), before);
+  await site.update('web', restarted);
+  await scale(site, 3);
+  await site.world.run(10_000);
+  t.deepEqual(site.nodes, [first, second, first]);
+  await site.use(second);
+  t.deepEqual([site.nodes, site.copies], [[second, second, second], [second]]);
+});
+
+test('a host path keeps its tasks through an update, a rename, a drain and an outage', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: COMPOSE, data: [PATH], replicas: 2 });
+  await site.start(
+    serviceSpec('load', 'web:1', {
+      replicas: 4,
+      task: { placement: { constraints: [`node.id==${first}`] } },
+    }),
+  );
+  await site.update('web', restarted);
+  await site.world.run(10_000);
+  t.deepEqual(site.nodes, [first, first]);
+  await site.remove('service', 'web');
+  await site.world.run(700_000);
+  t.is(await site.startWeb({ labels: COMPOSE, data: [`${PATH}/`] }), first);
+  await site.drainNode(first);
+  t.deepEqual(site.nodes, []);
+  t.regex(
+    site.tasks('web').at(-1)?.status?.err ?? '',
+    /host path \/srv\/uploads is on n\d: drained/,
+  );
+  await site.activate(first);
+  await lose(site, first);
+  t.deepEqual(site.nodes, []);
+  const other = first === 'n2' ? 'n1' : 'n2';
+  await choose(site, 'use', PATH, other);
+  t.deepEqual(site.nodes, [other]);
+});
+
+test('a volume joins the host path of its service, and does not leave it', async (t) => {
+  const site = await Site.open();
+  const on = (id: string) => ({ placement: { constraints: [`node.id==${id}`] } });
+  await site.start(serviceSpec('old', 'web:1', { data: ['uploads'], task: on('n2') }));
+  await site.remove('service', 'old');
+  const first = await site.startWeb({ labels: {}, data: [PATH] });
+  t.not(first, 'n2');
+  const { task } = serviceSpec('web', 'web:1', { data: [PATH, 'uploads'] });
+  await site.update('web', (spec) => ({ ...spec, task }));
+  await site.world.run(20_000);
+  t.deepEqual([site.nodes, site.copies], [[first], [first]]);
+  await t.throwsAsync(site.changeLocation('move', 'uploads', 'n2'), {
+    message: /Shoal does not move/,
+  });
+});
+
+for (const [type, source, target] of [
+  ['volume', 'cache', '/var/cache/nginx'],
+  ['volume', 'modules', '/app/node_modules'],
+  ['bind', '/var/log/shop', '/var/log/nginx'],
+  ['bind', '/var/run/docker.sock', '/var/run/docker.sock'],
+] as const) {
+  test(`${source} at ${target} keeps no replicas together, and no task waiting`, async (t) => {
+    for (const replicas of [1, 2]) {
+      const site = await Site.open();
+      const first = await site.startWeb({
+        labels: COMPOSE,
+        replicas,
+        task: mounting(type, source, target),
+      });
+      t.is(new Set(site.nodes).size, replicas);
+      await lose(site, first);
+      await repair(site, first);
+      t.deepEqual(
+        [site.nodes.length, site.nodes.includes(first), site.problem],
+        [replicas, false, {}],
+      );
+    }
+  });
+}
