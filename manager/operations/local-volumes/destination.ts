@@ -6,7 +6,8 @@ import { disruptionOf } from '../../model/nodes/node-state.ts';
 import { otherMembersOf } from '../../model/services/availability-group.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
 import { avoidedNodes } from '../../model/volumes/locations/assignment.ts';
-import { leftCopies } from '../../model/volumes/locations/copies.ts';
+import { isSpare } from '../../model/volumes/locations/bindings.ts';
+import { currentCopies, leftCopies } from '../../model/volumes/locations/copies.ts';
 import type { Need } from '../../model/volumes/locations/need.ts';
 import { hostPathsOf } from '../../model/volumes/locations/placed.ts';
 import { setOfLocation, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
@@ -22,8 +23,8 @@ import type { VolumeCopier, VolumeFacts } from './copier.ts';
 
 /** A node, and why the set cannot run on it. */
 export type Verdict = Readonly<{ node: Node; refusal: string | undefined }>;
-/** A volume of the set with the size of its data. */
-export type Sized = Readonly<{ location: VolumeLocation; bytes: number }>;
+/** A volume of the set with the size of its data. `canJoin` is set for an empty copy whose replicas can use any other copy. */
+export type Sized = Readonly<{ location: VolumeLocation; bytes: number; canJoin: boolean }>;
 
 /** The maximum number of nodes that one attempt asks for their free space. */
 const MAX_ASKED = 16;
@@ -33,7 +34,12 @@ const MAX_REASONS = 3;
  * Evaluates every node for a whole set with the scheduler's filters, best node first. The set's own tasks do not count,
  * and the sets that are moving to a node do.
  */
-export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Verdict[] {
+export function evaluateNodes(
+  view: ReadView,
+  set: VolumeSet,
+  nowMs: number,
+  volumes: readonly Sized[] = [],
+): Verdict[] {
   const own = new Set(set.members.flatMap(({ tasks }) => tasks));
   const mirror = new Mirror();
   mirror.loadWithoutTasks(view);
@@ -53,7 +59,12 @@ export function evaluateNodes(view: ReadView, set: VolumeSet, nowMs: number): Ve
     ...separateGroupOf(view, mirror, [task]),
     seen: () => infos,
   }));
-  const avoided = avoidedNodes(view, set, 'move');
+  const avoided = avoidedNodes(
+    view,
+    set,
+    'move',
+    volumes.flatMap(({ location, canJoin }) => (canJoin ? location.volume : [])),
+  );
   const refusalOf = (info: NodeInfo) => {
     const failed = filters.find((filter) => !filter.passes(info));
     if (failed !== undefined) return reasonText(failed.detail(info));
@@ -94,7 +105,9 @@ export async function chooseDestination(
   const reasons: string[] = [];
   const fitting = verdicts.filter(({ refusal }) => refusal === undefined).slice(0, MAX_ASKED);
   for (const { node } of fitting) {
-    const incoming = volumes.filter(({ location }) => location.nodeId !== node.id);
+    const incoming = volumes.filter(
+      ({ location }) => location.nodeId !== node.id && !joinedCopy(store, location, node.id),
+    );
     const promised = otherMoves(store, set).filter(({ move }) => move?.toNodeId === node.id);
     const bytes = [
       ...incoming.map((one) => one.bytes),
@@ -119,6 +132,15 @@ export async function chooseDestination(
   const more = reasons.length > MAX_REASONS ? `; ${reasons.length - MAX_REASONS} more nodes` : '';
   const listed = reasons.slice(0, MAX_REASONS).join('; ') || 'the cluster has no other node';
   throw new Error(`no node can take it (${listed}${more})`);
+}
+
+/** Returns the copy that other replicas have on a destination. Only the replicas of an empty copy can move there, and they use that one. */
+export function joinedCopy(
+  view: ReadView,
+  { volume }: VolumeLocation,
+  nodeId: string,
+): VolumeLocation | undefined {
+  return currentCopies(view, volume).find((one) => one.nodeId === nodeId && !isSpare(view, one));
 }
 
 function otherMoves(view: ReadView, set: VolumeSet): VolumeLocation[] {

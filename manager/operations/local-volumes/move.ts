@@ -13,7 +13,7 @@ import type { Reason } from '../../../shared/reasons/codes.ts';
 import { problemFields } from '../../../shared/reasons/write.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
-import { isSpare } from '../../model/volumes/locations/bindings.ts';
+import { isOnlyOfReplicas, isSpare } from '../../model/volumes/locations/bindings.ts';
 import { needOf } from '../../model/volumes/locations/need.ts';
 import { placedLocations } from '../../model/volumes/locations/placed.ts';
 import { CopyDraft, locationActions } from '../../model/volumes/locations/records.ts';
@@ -26,7 +26,7 @@ import type { Grant } from '../../safety/grant.ts';
 import { moveTransfer, type Transfer } from '../../safety/transfers.ts';
 import { grantMove, servingImages } from '../../safety/volume-move.ts';
 import type { VolumeCopier } from './copier.ts';
-import { chooseDestination, evaluateNodes, type Sized } from './destination.ts';
+import { chooseDestination, evaluateNodes, joinedCopy, type Sized } from './destination.ts';
 import { begun, dropped, hasData, nextStep, withProblem } from './step.ts';
 import { type Attempt, type Driver, WriteError } from './transfer.ts';
 
@@ -76,6 +76,7 @@ export class MoveDriver implements Driver {
     }
     await this.#fetchImages(signal);
     for (const location of leaving(this.#current)) {
+      if (joinedCopy(this.#deps.store, location, this.#current.move.toNodeId)) continue;
       const facts = await this.#deps.copier.inspect(location.nodeId, location.volume, signal);
       if (!hasData(location, facts)) continue;
       await this.#limits.copies.run(() => this.#copy(attempt, location, false), signal);
@@ -107,6 +108,11 @@ export class MoveDriver implements Driver {
     const starts = new Map<string, CopyStart>();
     for (const location of leaving(this.#current)) {
       const { volume } = location;
+      if (joinedCopy(store, location, nodeId)) {
+        const { isPresent, isEmpty } = await copier.inspect(location.nodeId, volume, signal);
+        if (isPresent && !isEmpty) throw new Error(`volume ${volume} is no longer empty`);
+        continue;
+      }
       // An earlier leader can have put the copy in place. No task has run since then.
       const isInPlace = async () =>
         (await copier.inspect(nodeId, volume, signal)).copyId === copyId;
@@ -130,10 +136,12 @@ export class MoveDriver implements Driver {
       const draft = new CopyDraft(store);
       for (const location of placedLocations(this.#current.set)) {
         const start = starts.get(location.id);
-        const spare = draft.on(location.volume, nodeId);
+        const present = draft.on(location.volume, nodeId);
         // The destination has set aside the copy that a former replica had there.
-        if (start !== undefined && spare && isSpare(store, spare)) draft.forget(spare);
-        if (start === undefined) draft.update(location, { move: undefined });
+        if (start !== undefined && present && isSpare(store, present)) draft.forget(present);
+        if (start === undefined && present && present.id !== location.id)
+          draft.merge(draft.update(location, { move: undefined }), present, 'holds-nothing');
+        else if (start === undefined) draft.update(location, { move: undefined });
         else draft.relocate(location, { nodeId, copyId, start }, 'move');
       }
       return draft.actions;
@@ -160,7 +168,7 @@ export class MoveDriver implements Driver {
       return;
     }
     const volumes = await this.#measure(set, attempt.signal);
-    const candidates = evaluateNodes(store, set, clock.now()).filter(({ node }) =>
+    const candidates = evaluateNodes(store, set, clock.now(), volumes).filter(({ node }) =>
       move.isRequested
         ? node.id === move.toNodeId
         : set.locations.some(({ nodeId }) => nodeId !== node.id),
@@ -208,7 +216,9 @@ export class MoveDriver implements Driver {
     const obstacle = usageObstacle(volumes, move.toNodeId);
     if (obstacle !== undefined) throw new Error(obstacle);
     const { refusal } =
-      evaluateNodes(store, set, clock.now()).find(({ node }) => node.id === move.toNodeId) ?? {};
+      evaluateNodes(store, set, clock.now(), volumes).find(
+        ({ node }) => node.id === move.toNodeId,
+      ) ?? {};
     if (refusal !== undefined) throw new Error(`${hostnameOf(store, move.toNodeId)}: ${refusal}`);
   }
 
@@ -233,7 +243,8 @@ export class MoveDriver implements Driver {
         return !set.members.some(({ service }) => service.id === task?.serviceId);
       });
       const bytes = hasData(location, facts) ? facts.usedBytes : 0;
-      measured.push({ location, bytes, otherUsers: others.map(({ name }) => name) });
+      const canJoin = (facts.isEmpty || !facts.isPresent) && isOnlyOfReplicas(store, location);
+      measured.push({ location, bytes, canJoin, otherUsers: others.map(({ name }) => name) });
     }
     return measured;
   }

@@ -94,7 +94,7 @@ test('a left copy can be moved, and then be chosen', async (t) => {
   const site = await Site.open(4);
   const first = await site.startWeb({ replicas: 2 });
   await site.drainNode(first);
-  const node = ['n0', 'n1', 'n2', 'n3'].find((id) => !site.copies.includes(id)) ?? '';
+  const node = ['n0', 'n1', 'n2', 'n3'].find((id) => !site.holdersOf('uploads').includes(id)) ?? '';
   await site.call((control) =>
     control.changeVolumeLocation({ action: 'move', volume: 'uploads', node, fromNode: first }),
   );

@@ -18,12 +18,12 @@ import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts'
 import {
   copyOf,
   firstCopy,
+  isOnlyOfReplicas,
   isScratch,
   isSpare,
   nameOf,
   policyOf,
   replicaUsers,
-  usersOf,
 } from './bindings.ts';
 import { boundCopy, currentCopies, type LocationView } from './copies.ts';
 import { expectsData } from './identity.ts';
@@ -204,11 +204,6 @@ function follow(
     if (place.start === CopyStart.EMPTY && isUnused) draft.update(present, place);
     draft.merge(copy, present, ending);
   }
-}
-
-function isOnlyOfReplicas(view: LocationView, copy: VolumeLocation): boolean {
-  const count = replicaUsers(view, copy).length;
-  return count > 0 && count === usersOf(view, copy).length;
 }
 
 /** Reports whether a slot exists, or returns when its service is scaled up from zero. */

@@ -6,6 +6,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
+import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { hasChosenSeparateCopies, sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
@@ -50,7 +51,7 @@ export function copyOf(
   const peers = peersOf(view, service);
   const isJoined = peers.length > 1 || sharesOneCopy(service.spec?.labels);
   if (own && !isJoined && !data.isScratch && !isUnwritten(view, own)) return own;
-  const homeId = own ? undefined : homeOfSlot(view, service, slot);
+  const homeId = own ? undefined : homeOfSlot(view, service, slot, data.name);
   if (homeId !== undefined && isSpread(view, service))
     return copies.find(({ nodeId }) => nodeId === homeId);
   return firstCopy(view, peers, copies) ?? joinedCopy(view, service, copies, homeId);
@@ -105,6 +106,12 @@ export function replicaUsers(view: LocationView, copy: VolumeLocation): Service[
   return usersOf(view, copy).flatMap(({ service, data }) =>
     data.sharing === 'one' ? [] : service,
   );
+}
+
+/** Reports whether all services of a copy have other copies on other nodes, or can have them. */
+export function isOnlyOfReplicas(view: LocationView, copy: VolumeLocation): boolean {
+  const users = usersOf(view, copy);
+  return users.length > 0 && users.every(({ data }) => data.sharing !== 'one');
 }
 
 /** Reports whether a copy holds only temporary files, caches, logs or packages for all of its services. */
@@ -226,15 +233,32 @@ function joinedCopy(
   // One of the copies of several replicas is as good as another, and the one beside the slot's own data needs no move.
   const isAtHome = (copy: VolumeLocation) =>
     copy.nodeId === homeId && (replicaUsers(view, copy).length > 0 || !candidates.some(isUsed));
-  return candidates.find(isAtHome) ?? candidates.find(isUsed) ?? candidates[0];
+  // An update that adds the mount may not have reached the replica there yet.
+  const hasReplicaAtHome = (copy: VolumeLocation) =>
+    isOnlyOfReplicas(view, copy) &&
+    replicaUsers(view, copy).some(({ id }) =>
+      Iterator.from(view.tasksOfService(id)).some(
+        (task) => task.nodeId === homeId && isWanted(task.desiredState),
+      ),
+    );
+  const atHome = candidates.find(isAtHome);
+  if (atHome !== undefined || candidates.some(hasReplicaAtHome)) return atHome;
+  return candidates.find(isUsed) ?? candidates[0];
 }
 
-/** Returns the node of a copy with data to which a slot is bound. */
-function homeOfSlot(view: LocationView, service: Service, slot: number): string | undefined {
+/** Returns the node with the other data of a slot. A renamed service has no bindings yet, and gets the only copy of a name. */
+function homeOfSlot(
+  view: LocationView,
+  service: Service,
+  slot: number,
+  except: string,
+): string | undefined {
   return slotData(service, service.spec?.task, slot)
-    .flatMap(({ name, isScratch }) =>
-      isScratch ? [] : (boundCopy(view, service, slot, name) ?? []),
-    )
+    .filter(({ name, isScratch }) => name !== except && !isScratch)
+    .flatMap(({ name }) => {
+      const [only, second] = currentCopies(view, name);
+      return boundCopy(view, service, slot, name) ?? (second ? undefined : only) ?? [];
+    })
     .find((copy) => copy.nodeId !== '' && !isUnwritten(view, copy))?.nodeId;
 }
 

@@ -82,7 +82,6 @@ async function restored(t: ExecutionContext, specs: readonly Spec[], isRecovery 
     random,
     consensus,
     clock,
-    isDeploymentCheck: false,
   });
   const change = (request: Partial<ChangeRecoveryRequest>) =>
     changeRecovery(deps, ChangeRecoveryRequest.fromPartial(request));
@@ -225,7 +224,11 @@ test('withNewNodes() changes only the constraints that name a lost node', (t) =>
 test('no other service can mount a volume before its service is released', async (t) => {
   const { cluster, ids, change, replace } = await restored(t, [{ task: { container: DATA } }]);
   await replace();
-  const deps = partialFake<ControlDeps>({ ...cluster.fixture, roots: undefined });
+  const deps = partialFake<ControlDeps>({
+    ...cluster.fixture,
+    roots: undefined,
+    isDeploymentCheck: false,
+  });
   const create = (name: string, container: object) =>
     createService(deps, ServiceSpec.fromPartial({ name, task: { container } }));
   await t.throwsAsync(create('reader', DATA), { message: /volume data may not be restored yet/ });
