@@ -7,6 +7,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
+import { hasCacheVolumes } from '../../../shared/model/volume/classify.ts';
 import { isOnFileServer } from '../../../shared/model/volume/file-servers.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { bindOn, rebind } from '../../model/volumes/locations/assignment.ts';
@@ -25,6 +26,12 @@ export function reconcileBindings(
   service: Service,
   tasks: readonly Task[],
 ): void {
+  // The tasks can start anywhere, so a binding would later lead them away from what they have written since.
+  if (hasCacheVolumes(service.spec?.labels)) {
+    for (const copy of view.byKey('location', 'service', nameOf(service)))
+      draft.unbind(copy, [nameOf(service)]);
+    return;
+  }
   const slots = Map.groupBy(tasks, dataSlotOf);
   for (const [slot, ofSlot] of slots)
     reconcileSlot(view, draft, service, slot, ofSlot.filter(isActive));

@@ -153,6 +153,22 @@ test('a volume joins the host path of its service, and does not leave it', async
   });
 });
 
+test('a task keeps its present copy when its service stops ignoring its volume', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {} });
+  await site.update('web', (spec) => ({ ...spec, labels: { 'shoal.place-volume': 'ignore' } }));
+  await site.drainNode(first);
+  await site.activate(first);
+  const before = site.ready('web').map(({ id }) => id);
+  await site.update('web', (spec) => ({ ...spec, labels: {} }));
+  await site.world.run(10_000);
+  t.deepEqual(
+    site.ready('web').map(({ id }) => id),
+    before,
+  );
+  t.notDeepEqual(site.nodes, [first]);
+});
+
 for (const [type, source, target] of [
   ['volume', 'cache', '/var/cache/nginx'],
   ['volume', 'modules', '/app/node_modules'],
