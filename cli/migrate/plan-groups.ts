@@ -3,7 +3,6 @@ import {
   MIGRATE_POLICY_LABEL,
   MIGRATE_STARTS_LABEL,
 } from '../../shared/labels/names.ts';
-import { keepingVolumePolicy, withVolumePolicy } from '../../shared/project/steps/volume-policy.ts';
 import { groupsOf } from './groups.ts';
 import { restarts } from './labels.ts';
 import {
@@ -212,10 +211,7 @@ function planService(
   }
   const missing = otherHosts.length > 0 ? missingCopies(member, otherHosts, context) : [];
   if (missing.length > 0) return { ...item, verdict: 'wait', notes: missing, isRefused: true };
-  const body = existing
-    ? keepingVolumePolicy(member.converted.body, existing.Spec)
-    : withVolumePolicy(member.converted.body);
-  const make = { body };
+  const make = { body: member.converted.body };
   const notes = [
     ...member.notes,
     ...(member.hasUnknownHosts

@@ -1,13 +1,15 @@
 // Asks the gate for writing whether a change of specs can start a second server on the files of a database.
 import { repositoryOf } from '../../shared/docker/reference.ts';
-import type { ContainerSpec, ServiceSpec } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ContainerSpec, ServiceSpec, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { startsDatabase } from '../../shared/model/service/server-command.ts';
 import { maxTasksOf } from '../../shared/model/service/several-tasks.ts';
+import { isOnNode, isWanted } from '../../shared/model/service/task-state.ts';
 import { storageOf } from '../../shared/model/volume/classify.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
+import { isDown } from '../model/nodes/node-state.ts';
 import { placementOf } from '../model/services/placement-labels.ts';
 import type { ReadView } from '../store/types.ts';
 import { type DatabaseFiles, databaseFilesOf } from './database-files.ts';
@@ -16,7 +18,7 @@ import { outsideStorageOf } from './outside-storage.ts';
 import { sharingOfWrite } from './slot-writers.ts';
 import { permissionFor } from './write-gate.ts';
 import type { Transition } from './writers.ts';
-import { intersects, sourcesOf, writesOf } from './written-data.ts';
+import { intersects, sourcesOf, writesOf, writesOfTask } from './written-data.ts';
 
 /** The files of a service's database. `root` and `directory` are the same for all names of the storage. */
 type Server = DatabaseFiles &
@@ -79,6 +81,35 @@ export function rivalRefusals(
     if (rival !== undefined) refusals.set(server.spec.name, reasonOf(server, rival));
   }
   return refusals;
+}
+
+/**
+ * Returns why a server must not be scheduled while a task of another service still stops on its files. That happens when a
+ * client other than a release removes a service and creates its successor, as `docker stack deploy --prune` does.
+ */
+export function formerServerHoldOf(view: ReadView, task: Task): Reason | undefined {
+  const own = filesOfTask(task).filter(({ write }) => !sharingOfWrite(view, write).isMarkedShared);
+  if (own.length === 0) return undefined;
+  for (const { specs, tasks } of view.taskGroups()) {
+    if (!specs.keys().some((spec) => spec?.container?.mounts.length)) continue;
+    for (const other of tasks.values()) {
+      if (other.serviceId === task.serviceId || !isOnNode(other)) continue;
+      const isStopping = !isWanted(other.desiredState) || !view.get('service', other.serviceId);
+      if (!isStopping || isDown(view.get('node', other.nodeId))) continue;
+      const shared = filesOfTask(other).find(({ write, subpath }) =>
+        own.some((one) => one.write.data === write.data && one.subpath === subpath),
+      );
+      if (shared) return { code: 'held-for-writer', task: other.id, data: shared.write.data };
+    }
+  }
+  return undefined;
+}
+
+function filesOfTask(task: Task): DatabaseFiles[] {
+  const container = task.spec?.container;
+  if (container === undefined || container.mounts.length === 0) return [];
+  const files = databaseFilesOf(container, writesOfTask(task));
+  return files.filter(({ database }) => startsDatabase(container, database));
 }
 
 function serversOf(spec: ServiceSpec | undefined): Server[] {

@@ -421,14 +421,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
   [names.PLACE_VOLUME_LABEL]: {
     ...setting('placement', 'service'),
     format: '`follow`, `prefer`, `require` or `ignore`',
-    default: '`prefer`',
+    default: '`follow`',
     description:
-      'Controls what happens to a task when the node with its local volumes is drained or down. See [Local volumes](../guides/local-volumes.md) for the meaning of each value. `shoal deploy`, `shoal migrate` and the dashboard set `follow` on new services that have data.',
+      'Controls what happens to a task when the node with its local volumes is drained or down. See [Local volumes](../guides/local-volumes.md) for the meaning of each value.',
   },
   [names.PLACE_COPIES_LABEL]: {
     ...setting('placement', 'service'),
     format: '`one` or `per-node`',
-    default: '`per-node`',
+    default: "`one`, or `per-node` for Docker's client and with `max_replicas_per_node`",
     description:
       'With `one`, all replicas run on one node and [share its local volumes](../guides/local-volumes.md#several-replicas). With `per-node`, each node has its own copy of the volumes. The Compose key `x-copies` of a volume sets this label.',
   },

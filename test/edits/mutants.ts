@@ -109,16 +109,10 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [inPlan('writers.ts', "(from !== 'global' && to >= from)", 'to > 0')],
   },
   {
-    name: 'overlooks the second writer of a scaled service',
+    name: 'overlooks a second service that writes to a volume',
     seed: 4,
     violation: /got a second writer/,
-    edits: [
-      inPlan(
-        'writers.ts',
-        'hasSeveralTasks(update.before) ? []',
-        '!hasSeveralTasks(update.before) ? []',
-      ),
-    ],
+    edits: [inPlan('writers.ts', '...otherWriters(transition, facts),', '')],
   },
   {
     name: 'overlooks another image for a service with data',

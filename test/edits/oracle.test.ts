@@ -58,7 +58,11 @@ const SURPRISES: Readonly<Record<string, readonly [Rule, line: string, Partial<S
   ],
   'an emptied variable': ['variable', 'db4 VAR5', { after: withDb({ variables: { VAR5: '' } }) }],
   'fewer replicas': ['replicas', 'db4 has 1 replica', { before: stackOf([DB, SECOND]) }],
-  'a second writer': ['second-writer', 'db4 2 replicas vol2', { after: stackOf([DB, SECOND]) }],
+  'a second writer': [
+    'second-writer',
+    'app5 writes vol2',
+    { after: stackOf([DB, { ...SECOND, service: 'app5' }]) },
+  ],
   'another image with data': ['image', 'db4 pgstore:v1', { after: withDb({ imageId: 'next' }) }],
   "someone else's change": [
     'overwritten',

@@ -224,9 +224,9 @@ const checkWriters: Check = function* ({ service, old }, { stack, before, after 
       containers.filter(({ mounts }) =>
         mounts.some(({ volume, isWritable }) => volume === mount.volume && isWritable),
       );
-    const [was, is] = [writers(before), writers(after)];
-    const services = is.map((each) => each.service);
-    if (was.length === 1 && is.length > 1 && !plan.warns(services, namesOf(mount, stack))) {
+    const services = [...new Set(writers(after).map((each) => each.service))];
+    const isAdded = writers(before).length === 1 && services.length > 1;
+    if (isAdded && !plan.warns(services, namesOf(mount, stack))) {
       const text = `${mount.volume} of ${service} got a second writer without a warning`;
       yield { rule: 'second-writer', text };
     }

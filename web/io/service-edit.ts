@@ -17,7 +17,6 @@ import { applyStep } from '../../shared/project/steps/apply.ts';
 import { checkSteps } from '../../shared/project/steps/check-steps.ts';
 import { type DifferenceLine, differenceOf } from '../../shared/project/steps/io/difference.ts';
 import { type Step, stepsBetween } from '../../shared/project/steps/steps.ts';
-import { withVolumePolicy } from '../../shared/project/steps/volume-policy.ts';
 import { clusterVolumesIn } from '../../shared/project/steps/volume-steps.ts';
 import { cluster, get } from './api.ts';
 import { refresh } from './feeds.ts';
@@ -107,9 +106,7 @@ function refuse(path: string): never {
 
 /** Checks all steps of a plan, and then applies them in order. Calls `onStep` before each one. */
 export async function applyPlan(plan: Plan, onStep: (step: Step) => void): Promise<void> {
-  const steps = plan.steps.map((step) =>
-    step.kind === 'create' ? { ...step, spec: withVolumePolicy(step.spec) } : step,
-  );
+  const { steps } = plan;
   const refusals = await checkSteps(cluster, steps);
   if (refusals.length > 0)
     throw new Error(refusals.map(({ step, message }) => `${step.name}: ${message}`).join('\n'));

@@ -7,13 +7,14 @@ import {
   MAX_BIND_SOURCES,
   NODE_SOURCES_PATH,
   type NodeSourcesJson,
-  type SourceStatesJson,
+  type SourceState,
 } from '../../../shared/docker/api/bind-sources.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
 import { isDown } from '../../../shared/model/node/down.ts';
+import { isOnFileServer } from '../../../shared/model/volume/file-servers.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
 import { usableFeatures } from '../../../shared/version-gates/support.ts';
 import { bodyOf, checkResponse, locationOf } from '../../../shared/volumes/node-report.ts';
@@ -27,7 +28,13 @@ import { type TaskHosts, toRelayedCall } from '../relay/relayed-routes.ts';
 const NODE_TIMEOUT_MS = 10_000;
 const CONCURRENT_NODES = 128;
 
-type Probe = Readonly<{ states(sources: readonly string[]): Promise<SourceStatesJson> }>;
+/** An empty directory has the state `empty` only for a caller that asks for it, because 0.7.0 does not have that state. */
+export type ProbedState = SourceState | 'empty';
+export type ProbedStates = Readonly<Record<string, ProbedState>>;
+
+type Probe = Readonly<{
+  states(sources: readonly string[], findsEmpty: boolean): Promise<ProbedStates>;
+}>;
 
 export type BindSourceDeps = Readonly<{
   access: Pick<ControlAccess, 'control'>;
@@ -45,7 +52,8 @@ export function bindSourceRoutes(deps: BindSourceDeps): Route[] {
 
 /** Returns the route that managers call on this node. The manager has already authorized the user. */
 export function nodeBindSourceRoutes(probe: Probe): Route[] {
-  return [[`GET ${NODE_SOURCES_PATH}`, async (call) => json(await probe.states(sourcesOf(call)))]];
+  const states = (call: Call) => probe.states(sourcesOf(call), call.query.has('empty'));
+  return [[`GET ${NODE_SOURCES_PATH}`, async (call) => json(await states(call))]];
 }
 
 async function clusterSources(deps: BindSourceDeps, call: Call): Promise<Reply> {
@@ -93,11 +101,13 @@ async function nodeSources(
   const location = locationOf(node);
   const base = { ID: node.id, Hostname: location.nodeName, Sources: {} };
   if (sources.length === 0) return base;
-  if (node.id === deps.nodeId()) return { ...base, Sources: await deps.probe.states(sources) };
+  if (node.id === deps.nodeId())
+    return { ...base, ...statesJson(node, await deps.probe.states(sources, true)) };
   if (isDown(node)) return { ...base, Problem: 'it is down', Down: true };
   try {
     const states = await withDeadline(deps.clock, NODE_TIMEOUT_MS, call.signal, async (signal) => {
       const query = new URLSearchParams(sources.map((one): [string, string] => ['source', one]));
+      query.set('empty', '1');
       const relayed = toRelayedCall({ ...call, query, signal }, '', NODE_SOURCES_PATH, undefined);
       const reply = await deps.hosts.send(location, relayed);
       if (reply.kind !== 'stream') throw new Error('its response is empty');
@@ -105,10 +115,23 @@ async function nodeSources(
       return parseJson(await bodyOf(reply));
     });
     if (!recordOf(isString)(states)) throw new Error('its response is malformed');
-    return { ...base, Sources: states as SourceStatesJson };
+    return { ...base, ...statesJson(node, states as ProbedStates) };
   } catch (error) {
     return { ...base, Problem: messageOf(error) };
   }
+}
+
+function statesJson(node: Node, states: ProbedStates): Omit<NodeSourcesJson, 'ID' | 'Hostname'> {
+  const entries = Object.entries(states);
+  const EmptyPaths = entries.flatMap(([path, state]) => (state === 'empty' ? path : []));
+  const FileServerPaths = Object.keys(states).filter((path) => isOnFileServer(node, path));
+  return {
+    Sources: Object.fromEntries(
+      entries.map(([source, state]) => [source, state === 'empty' ? 'present' : state]),
+    ),
+    ...(EmptyPaths.length > 0 && { EmptyPaths }),
+    ...(FileServerPaths.length > 0 && { FileServerPaths }),
+  };
 }
 
 function sourcesOf({ query }: Call): string[] {

@@ -1,7 +1,5 @@
 // Advice about settings that work as configured, and are therefore not in the list of problems.
 import type { ListCertificatesResponse } from '../../../shared/gen/shoal/v1/certificates.ts';
-import type { LocationStatus } from '../../../shared/gen/shoal/v1/locations.ts';
-import { PLACE_VOLUME_LABEL } from '../../../shared/labels/names.ts';
 import { warning } from './finding.ts';
 import type { Finding } from './types.ts';
 
@@ -27,20 +25,5 @@ export function certificateAdvice({
           `ACME is disabled, so ${text}, which browsers do not trust by default`,
           'run "shoal cert acme enable", or install the root from "shoal cert ca" on the clients',
         ),
-  ];
-}
-
-/** Reports the services whose placement policy lets them start without their local volumes. */
-export function placementAdvice(locations: readonly LocationStatus[]): Finding[] {
-  const atRisk = new Set(
-    locations.filter(({ policy }) => policy === 'prefer').flatMap(({ services }) => services),
-  );
-  if (atRisk.size === 0) return [];
-  return [
-    warning(
-      'data',
-      `these services start on an empty volume if their node fails: ${[...atRisk].sort().join(', ')}`,
-      `to make a service wait for its data, run "docker service update --label-add ${PLACE_VOLUME_LABEL}=follow SERVICE"`,
-    ),
   ];
 }

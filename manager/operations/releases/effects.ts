@@ -21,6 +21,7 @@ import { keepsSteps } from './pending-steps.ts';
 import { Recorder, releaseId } from './record.ts';
 import { identityActions, withCarriedMounts } from './retirement.ts';
 import { planUndo } from './rollback.ts';
+import { leftPathActions } from './service-copies.ts';
 import type { FoundSources } from './sources.ts';
 import type { Failure } from './step.ts';
 import { withVerdict } from './verdict.ts';
@@ -69,7 +70,10 @@ export async function applyEntry(
   const progress = updateAction('release', { ...release, services, warnings });
   const actions = withMigrationMarks(store, { ...release, services }, draft.actions);
   const identities = identityActions(store, release, entry, deps.clock.now());
-  const writes = [...withCarryMark(release, entry, actions), ...identities];
+  const next = draft.store.get('service', serviceId)?.spec;
+  const choice = { copyId: release.id, nowMs: deps.clock.now() };
+  const paths = leftPathActions(store, before?.spec, next, choice);
+  const writes = [...withCarryMark(release, entry, actions), ...identities, ...paths];
   const subject = { action: entry.action, kind: 'service', name: entry.name, id: serviceId };
   await audit.follow(
     caller,

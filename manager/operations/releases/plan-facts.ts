@@ -18,7 +18,7 @@ import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { boundServices } from '../../../shared/model/volume/copy-records.ts';
 import type { Facts, Transition } from '../../../shared/project/plan/facts.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
-import { joinedVolumes } from '../../../shared/project/plan/group-copies.ts';
+import { copiesInQuestion } from '../../../shared/project/plan/group-copies.ts';
 import { refusedFindings } from '../../../shared/project/plan/json-facts.ts';
 import { placesOf } from '../../../shared/project/plan/places.ts';
 import { planChanges, storageInQuestion } from '../../../shared/project/plan/plan.ts';
@@ -28,13 +28,12 @@ import { localEnd, transferDenial } from '../../api/control/permissions/transfer
 import { concealedSpec } from '../../api/control/reads/conceal.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
-import { hostnameOf } from '../../model/volumes/claims.ts';
-import { nodeOfCopy } from '../../model/volumes/locations/volume-set.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
 import type { Entry } from './plan.ts';
 import { versionsOf } from './restored-spec.ts';
-import { localSources, type StorageStates } from './sources.ts';
+import { serviceCopies } from './service-copies.ts';
+import { isCopyKey, localSources, type StorageStates } from './sources.ts';
 
 type Rules = Readonly<{ storage: StorageStates; allowsEmpty: boolean; keepsData: boolean }>;
 
@@ -50,7 +49,7 @@ export function destructiveFindings(
     keepsData,
     rotatedSecrets: rotatedAmong(view, entries),
     deniedSources: deniedAmong(view, caller, entries),
-    volumeCopies: joinedCopies(view, entries),
+    volumeCopies: copiesOf(view, entries, storage),
   };
   return refusedFindings(planChanges(transitionOf(entries), facts), facts, allowsEmpty);
 }
@@ -106,7 +105,7 @@ export function factsFor(
 ): PlanFacts {
   const updated = new Set(entries.flatMap(({ name, action }) => (action === 'update' ? name : [])));
   return {
-    storage: Object.fromEntries(storage),
+    storage: Object.fromEntries([...storage].filter(([name]) => !isCopyKey(name))),
     rotatedSecrets: [...rotatedAmong(view, entries)],
     earlierSpecs: earlier
       .filter(({ spec }) => updated.has(spec?.name ?? ''))
@@ -114,7 +113,7 @@ export function factsFor(
     envFiles: undefined,
     formerVolumes: [],
     deniedSources: deniedAmong(view, caller, entries),
-    volumeCopies: joinedCopies(view, entries),
+    volumeCopies: copiesOf(view, entries, storage),
     keptCounts: entries.flatMap((entry) => (keepsCount(entry, isRollback) ? entry.name : [])),
   };
 }
@@ -140,19 +139,15 @@ export function formerVolumesOf(view: ReadView, entries: readonly Entry[]): Form
     );
 }
 
-/** Returns the copies of the local volumes that services bring into a placement group. */
-function joinedCopies(view: ReadView, entries: readonly Entry[]): ServiceCopy[] {
-  const byVolume = Map.groupBy(
-    joinedVolumes(transitionOf(entries)),
-    ({ place }) => place.storage.name,
+/** Returns the copies that a release can join or leave. */
+function copiesOf(
+  view: ReadView,
+  entries: readonly Entry[],
+  storage: StorageStates,
+): ServiceCopy[] {
+  return [...copiesInQuestion(transitionOf(entries))].flatMap((one) =>
+    serviceCopies(view, entries, storage, one),
   );
-  return [...byVolume].flatMap(([volume, joined]) => {
-    const services = new Set(joined.flatMap(({ owner, others }) => [owner.name, ...others]));
-    return [...services].flatMap((service) => {
-      const nodeId = nodeOfCopy(view, service, volume);
-      return nodeId ? { service, volume, nodeId, nodeName: hostnameOf(view, nodeId) } : [];
-    });
-  });
 }
 
 /** Returns the local volumes and host paths of the services that the caller is not allowed to copy from or to. */

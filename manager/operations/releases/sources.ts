@@ -46,7 +46,13 @@ export type SourceDeps = Readonly<{
 /** The responses by node id. A node that has not responded has no states, and one that was not asked has no entry. */
 export type FoundSources = ReadonlyMap<string, SourceStatesJson>;
 
+/** The states by source. It also has an entry for each copy that is empty or missing, which `isEmptyOn` reads. */
 export type StorageStates = ReadonlyMap<string, StorageState>;
+
+/** `isOpen` is set if a running container can write to the source. */
+type EmptySource = Readonly<{ name: string; isOpen: boolean }>;
+/** The empty sources by node id. */
+type EmptySources = ReadonlyMap<string, readonly EmptySource[]>;
 
 /** Returns the local volumes and the bind sources that `spec` mounts and `live` does not. Only a path starts with `/`. */
 export function regainedSources(live: ServiceSpec | undefined, spec: ServiceSpec): string[] {
@@ -80,23 +86,34 @@ export async function storageStates(
 ): Promise<StorageStates> {
   const found = await askNodes(deps, sources, signal);
   const empty = await emptyVolumes(deps, found, signal);
-  return new Map(
-    sources.flatMap((source) => {
-      const state = found.size === 0 ? undefined : storageState(deps.store, found, empty, source);
-      return state ? [[source, state] as const] : [];
-    }),
-  );
+  const states = new Map<string, StorageState>();
+  for (const source of found.size === 0 ? [] : sources) {
+    const state = storageState(deps.store, found, empty, source);
+    if (state !== undefined) states.set(source, state);
+    for (const [nodeId, { [source]: own }] of found) {
+      const isEmpty = empty.get(nodeId)?.some(({ name }) => name === source);
+      if (own === 'missing' || (own === 'present' && (isEmpty || isBindVolumeName(source))))
+        states.set(copyKey(source, nodeId), 'unwritten');
+    }
+  }
+  return states;
 }
 
-/**
- * Returns the sources that are empty, and that no running container can write to, by node id. It asks only the nodes whose
- * last report suggests one.
- */
+/** Reports whether a node has just responded that its copy of a source has no data. */
+export function isEmptyOn(states: StorageStates, source: string, nodeId: string): boolean {
+  return states.has(copyKey(source, nodeId));
+}
+
+export const isCopyKey = (key: string): boolean => key.includes('\0');
+
+const copyKey = (source: string, nodeId: string): string => `${source}\0${nodeId}`;
+
+/** Returns the sources that are empty. It asks only the nodes whose last report suggests one. */
 async function emptyVolumes(
   { store, clock, getFromNode }: SourceDeps,
   found: FoundSources,
   signal?: AbortSignal,
-): Promise<ReadonlyMap<string, readonly string[]>> {
+): Promise<EmptySources> {
   const ask = async ([nodeId, states]: readonly [string, SourceStatesJson]) => {
     const node = store.get('node', nodeId);
     const isLikely = node?.description?.contents?.storage.some(
@@ -105,16 +122,16 @@ async function emptyVolumes(
     if (node === undefined || getFromNode === undefined || !isLikely) return [nodeId, []] as const;
     const query = { timeoutMs: TIMEOUT_MS };
     const { storage, problem } = await askContents({ clock, getFromNode }, node, query, signal);
-    const empty = storage.filter(({ content, isOpen }) => content === 'empty' && !isOpen);
-    return [nodeId, problem === '' ? empty.map(({ name }) => name) : []] as const;
+    const empty = storage.filter(({ content }) => content === 'empty');
+    return [nodeId, problem === '' ? empty : []] as const;
   };
-  return new Map<string, readonly string[]>(await Promise.all([...found].map(ask)));
+  return new Map<string, readonly EmptySource[]>(await Promise.all([...found].map(ask)));
 }
 
 function storageState(
   view: ReadView,
   found: FoundSources,
-  empty: ReadonlyMap<string, readonly string[]>,
+  empty: EmptySources,
   source: string,
 ): StorageState | undefined {
   if (view.byName('volume', source) !== undefined) return 'written';
@@ -123,7 +140,8 @@ function storageState(
     if (state !== 'present') return state === 'unknown' ? undefined : state;
     // A node reports `written` only for the volume of a bind or of an image.
     const isUnwritten = isBindVolumeName(source) || unwrittenOn(view.get('node', nodeId), source);
-    return isUnwritten || empty.get(nodeId)?.includes(source) ? 'unwritten' : 'written';
+    const staysEmpty = empty.get(nodeId)?.some(({ name, isOpen }) => name === source && !isOpen);
+    return isUnwritten || staysEmpty ? 'unwritten' : 'written';
   };
   const responses = [...found.keys()].map(stateOn);
   if (responses.includes('written')) return 'written';

@@ -29,6 +29,7 @@ import {
   slotVolumes,
 } from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive, setOfTask, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
+import { formerServerHoldOf } from '../../safety/database-servers.ts';
 import { type Home, homeOf } from '../../safety/home.ts';
 import { retiredHoldOf } from '../../safety/retired-data.ts';
 import { oneOffHoldOf } from '../../safety/step-writers.ts';
@@ -156,7 +157,7 @@ export function separateGroupOf(
       (service && outdatedHoldOf(store, service, first)) ??
       tasks
         .values()
-        .map((task) => oneOffHoldOf(store, task))
+        .map((task) => oneOffHoldOf(store, task) ?? formerServerHoldOf(store, task))
         .find(Boolean) ??
       retiredHoldOf(store, tasks),
     deleting: deletingNodesOf(store, tasks),

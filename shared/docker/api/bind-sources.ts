@@ -9,6 +9,10 @@ export type NodeSourcesJson = Readonly<{
   Hostname: string;
   /** Empty if the node did not respond. */
   Sources: SourceStatesJson;
+  /** The present paths that are empty directories. */
+  EmptyPaths?: readonly string[];
+  /** The paths that are on a file server. */
+  FileServerPaths?: readonly string[];
   /** The reason why the node did not respond. */
   Problem?: string;
   /** Set if the node is down. */

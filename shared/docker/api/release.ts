@@ -171,8 +171,10 @@ export type PlanFactsJson = Readonly<{
   EnvFiles?: readonly string[];
   /** The local volumes that the services to be created have used before they were removed. */
   FormerVolumes?: readonly Readonly<{ Service: string; Volume: string }>[];
-  /** The nodes on which the services that join a placement group have their copies of local volumes. */
+  /** The copies of local volumes and host paths that the release can join or leave. */
   VolumeCopies?: readonly Readonly<{
+    /** Set for a host path with data on a node that the service's next constraints exclude. */
+    Excluded?: boolean;
     Service: string;
     Volume: string;
     NodeID: string;

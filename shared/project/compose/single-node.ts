@@ -1,7 +1,7 @@
 // Converts the top-level key `x-single-node`, which keeps all services of a stack on one node.
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { PLACE_GROUP_LABEL, SINGLE_NODE_LABEL } from '../../labels/names.ts';
-import { hasOneNode } from './one-task.ts';
+import { canRunOnOneNode } from './one-task.ts';
 import { type Entry, PlaceError } from './reader.ts';
 
 export const SINGLE_NODE_KEY = 'x-single-node';
@@ -29,10 +29,10 @@ export function onSingleNode(spec: ServiceSpecJson, file: Entry): ServiceSpecJso
     const Placement = { ...TaskTemplate.Placement, Constraints };
     return { ...spec, TaskTemplate: { ...TaskTemplate, ContainerSpec, Placement } };
   }
-  if (!hasOneNode(spec)) {
+  if (!canRunOnOneNode(spec)) {
     throw new PlaceError(
       given.path,
-      `${spec.Name} can have several tasks, so the stack cannot move as a group: replace true with the host name of a node`,
+      `${spec.Name} can have tasks on several nodes, so the stack cannot move as a group: replace true with the host name of a node`,
     );
   }
   return {

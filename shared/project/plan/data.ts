@@ -3,16 +3,15 @@
 import { repositoryOf } from '../../docker/reference.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import { sharesOneCopy } from '../../model/volume/copies.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding, Storage } from './findings.ts';
+import { hasSeveralCopies } from './group-copies.ts';
 import {
   contains,
   hasSameDriver,
   holdsData,
-  isOfSlot,
   isPerNode,
   isPersistent,
   isSame,
@@ -56,19 +55,17 @@ export function dataFindings(transition: Transition, facts: Facts): Finding[] {
   ];
 }
 
-/**
- * Finds the data of a removed service that other services mount only by name. Tasks that share a name have no record of a
- * node, so a renamed service with several replicas can start on other nodes.
- */
+/** Finds the data of a removed service that other services mount, but not necessarily on the nodes of all its copies. */
 function leftCopies(removed: ServiceView, after: readonly ServiceView[], facts: Facts): Finding[] {
-  const isSpread = (service: ServiceView, place: Place) =>
-    hasSeveralTasks(service) && !sharesOneCopy(service.labels) && !isOfSlot(service, place);
   const isLeft = (place: Place) => {
     const users = after.flatMap((service) =>
       placesOf(service).flatMap((other) => (contains(other, place) ? { service, other } : [])),
     );
     if (users.length === 0 || users.some(({ service }) => service.mode === 'global')) return false;
-    return isSpread(removed, place) || users.some(({ service, other }) => isSpread(service, other));
+    return (
+      hasSeveralCopies(removed, place, facts) ||
+      users.some(({ service, other }) => hasSeveralCopies(service, other, {}))
+    );
   };
   const perNode = placesOf(removed)
     .filter((place) => holdsData(place, facts) && isPerNode(place) && isLeft(place))

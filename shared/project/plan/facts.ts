@@ -1,6 +1,6 @@
 // The input of the plan. Every fact is optional, so that a caller supplies only those that it can know.
 
-import type { ServiceView } from './service-view.ts';
+import type { Capacity, ServiceView } from './service-view.ts';
 
 /** `unwritten` is a bind with only its shipped files, or an empty volume of an image. `missing` exists on no node. */
 export type StorageState = 'written' | 'unwritten' | 'missing';
@@ -15,8 +15,14 @@ export type EarlierSpec = Readonly<{
 /** A service that stays on its digest although its tag has moved, because of data or because of its pull policy. */
 export type HeldImage = Readonly<{ service: string; image: string; heldBy: 'data' | 'policy' }>;
 
-/** The copy of a local volume that a service uses, or returns to. Of several replicas, the first one counts. */
-type VolumeCopy = Readonly<{ service: string; volume: string; nodeId: string; nodeName: string }>;
+/** A copy of a local volume or a host path that a service uses, or returns to. `isExcluded` is set for a host path on a node that the service's next constraints exclude. */
+type VolumeCopy = Readonly<{
+  service: string;
+  volume: string;
+  nodeId: string;
+  nodeName: string;
+  isExcluded?: boolean;
+}>;
 
 /** A directory with files that tasks have written outside their mounts. */
 export type WrittenDirectory = Readonly<{ path: string; files: number; sizeBytes: number }>;
@@ -61,8 +67,12 @@ export type Facts = Readonly<{
   earlierSpecs?: readonly EarlierSpec[];
   /** The local volumes that the services to be created have used before they were removed. */
   formerVolumes?: readonly Readonly<{ service: string; volume: string }>[];
-  /** The copies of the volumes that `joinedVolumes` lists. */
+  /** The copies that `copiesInQuestion` lists, with each service's first copy first. Empty copies that no service would continue with are omitted. */
   volumeCopies?: readonly VolumeCopy[];
+  /** The resources of the nodes. */
+  capacities?: readonly Capacity[];
+  /** The host paths that are on a file server. */
+  remotePaths?: readonly string[];
   /** The autoscaled services that keep their present replica count. */
   keptCounts?: readonly string[];
   /** The env files of the last deployment from files, if it has recorded them, and those of this deployment. */

@@ -1,5 +1,6 @@
 // The result of the plan. A finding is a code with fields. `text.ts` renders it, and it never holds the value of a variable.
 
+import type { OneCopyObstacle } from '../../model/volume/one-copy-text.ts';
 import type { HeldImage, UncheckedFact, WrittenDirectory } from './facts.ts';
 
 export type ChangeClass = 'destructive' | 'surprising' | 'ordinary';
@@ -67,13 +68,15 @@ type Fields = {
   'data-replaced': Replaced & { from: Storage; isNew: boolean };
   /** `to` takes the path of an anonymous volume, which is deleted with its task. */
   'data-deleted': Replaced;
-  /** The service has its copy of `data` on `node`, and joins a placement group in which `others` have theirs on other nodes. */
+  /** The service has its copy of `data` on `node`, and has to share one with `others`, which have theirs on other nodes. They can be its own replicas. */
   'copy-replaced': AtPath & {
     data: Storage;
     node: string;
     others: readonly Readonly<{ service: string; node: string }>[];
     isStopped?: true;
   };
+  /** The new constraints exclude the `nodes` on which a host path has the service's data. */
+  'host-path-left': AtPath & { data: Storage; nodes: readonly string[] };
   'secret-returns': OfService & { secret: string };
 
   /** `movedTo` is the path at which the service mounts the data instead. */
@@ -89,7 +92,7 @@ type Fields = {
   'path-covered': AtPath & { to: Storage; deletesData?: true };
   'anonymous-volume-dropped': AtPath;
   'driver-ignored': OfService & { volume: string };
-  /** The tasks can move to other nodes, and their data does not follow. */
+  /** The new constraints can exclude the nodes of data that does not move with its tasks. */
   'data-stays-behind': OfService & { kept: readonly Storage[] };
   /** `kept` are the volumes of the removed slots. `perNode` are those of which each node has its own copy. */
   'fewer-replicas': OfService & {
@@ -98,12 +101,12 @@ type Fields = {
     kept: readonly Storage[];
     perNode: readonly Storage[];
   };
-  /** `other` is the service that already writes. It is absent if the service's own replicas are the writers. */
-  'second-writer': OfService & { data: Storage; isPerNode: boolean; other?: string };
-  /** The replicas start to write named volumes, and the file does not say whether they share one copy. */
-  'separate-copies': OfService & { data: readonly Storage[]; isDatabase: boolean };
-  /** Replicas that have had a copy on each node start to share one. */
-  'copies-given-up': OfService & { data: readonly Storage[] };
+  /** `other` is the service that already writes. */
+  'second-writer': OfService & { data: Storage; other: string };
+  /** A service with one replica gets more, each with the copy of its node, although it has not chosen that with a label. */
+  'empty-replicas': OfService & { data: readonly Storage[] };
+  /** The replicas have to run on the node that has `data`, but cannot all run there. */
+  'replicas-cannot-fit': OfService & { data: Storage; obstacle: OneCopyObstacle };
   /** `isDatabaseUpgrade` is set if a database can get another major version. */
   'image-with-data': OfService & {
     from: string;
@@ -185,6 +188,8 @@ type Fields = {
   'not-replicated': Unreplicated & { volume: string };
   /** The volume lacks files of the version that its services already have. */
   'bind-outdated': { source: string; nodes: readonly string[] };
+  /** All replicas run on the node that has `data`. */
+  'one-node': OfService & { data: Storage };
   'service-created': Differing;
   'service-updated': Differing;
   'service-removed': Differing;
@@ -205,6 +210,7 @@ const CLASSES = {
   'data-replaced': 'destructive',
   'data-deleted': 'destructive',
   'copy-replaced': 'destructive',
+  'host-path-left': 'destructive',
   'secret-returns': 'destructive',
   'data-unmounted': 'surprising',
   'data-left': 'surprising',
@@ -217,8 +223,8 @@ const CLASSES = {
   'data-stays-behind': 'surprising',
   'fewer-replicas': 'surprising',
   'second-writer': 'surprising',
-  'separate-copies': 'surprising',
-  'copies-given-up': 'surprising',
+  'empty-replicas': 'surprising',
+  'replicas-cannot-fit': 'surprising',
   'image-with-data': 'surprising',
   'database-emptied': 'surprising',
   'files-deleted': 'surprising',
@@ -243,6 +249,7 @@ const CLASSES = {
   'replication-ended': 'surprising',
   'original-in-use': 'surprising',
   'data-carried': 'ordinary',
+  'one-node': 'ordinary',
   'replication-started': 'ordinary',
   'replication-cost': 'ordinary',
   'not-replicated': 'ordinary',

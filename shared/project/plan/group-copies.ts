@@ -1,32 +1,49 @@
-// Finds the data that a placement group leaves behind. A node has one volume with a name, so a group whose members have
-// separate copies of a volume continues with only one of them.
+// Finds the data that is left behind when services or replicas start to share one copy. A node has one volume with a name,
+// so they continue with only one of their copies.
 
 import { PLACE_GROUP_LABEL } from '../../labels/names.ts';
 import { sharesOneCopy } from '../../model/volume/copies.ts';
-import { absentFrom, type Facts, type Transition } from './facts.ts';
+import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
-import { holdsData, isPerNode, isPersistent, type Place, placeAt, placesOf } from './places.ts';
+import { commonPlaces, hasSeparateCopies } from './one-copy.ts';
+import { constrainedPaths } from './placement.ts';
+import {
+  holdsData,
+  isOfSlot,
+  isPerNode,
+  isPersistent,
+  type Place,
+  placeAt,
+  placesOf,
+} from './places.ts';
 import { hasSeveralTasks, type ServiceView } from './service-view.ts';
 
-/** A local volume that a service writes to now, and that it has to share with the other members of its group afterwards. */
-export type JoinedVolume = Readonly<{
+/** Local storage that a service writes to now, and of which it has to share one copy afterwards. */
+type JoinedVolume = Readonly<{
   /** The present version of the service. It is a removed service if a new member takes over the volume. */
   owner: ServiceView;
   place: Place;
-  /** The names of the services that can bring another copy into the group. */
+  /** The names of the services that can bring another copy. They include the owner if its replicas are joined. */
   others: readonly string[];
 }>;
 
-/** Returns one finding for each mount whose copy is not the only one in the group, because any of the copies can prevail. */
+/** Returns one finding for each mount whose copy is not the only one, because any of the copies can prevail. */
 export function groupCopyFindings(transition: Transition, facts: Facts): Finding[] {
   const { volumeCopies = [] } = facts;
   if (volumeCopies.length === 0) return [];
+  const joinedCopiesOf = (name: string, volume: string) => {
+    const copies = volumeCopies.filter((one) => one.service === name && one.volume === volume);
+    const next = transition.after.find((one) => one.name === name);
+    if (next === undefined || !hasSeveralTasks(next)) return copies.slice(0, 1);
+    // Without the label, replicas keep their several copies, also in a group.
+    return copies.length === 1 || sharesOneCopy(next.labels) ? copies : [];
+  };
   return joinedVolumes(transition).flatMap(({ owner, place, others }): Finding[] => {
-    const copies = volumeCopies.filter(({ volume }) => volume === place.storage.name);
-    const own = copies.find(({ service }) => service === owner.name);
+    const [own] = joinedCopiesOf(owner.name, place.storage.name);
     if (own === undefined || !holdsData(place, facts)) return [];
-    const rivals = copies
-      .filter(({ service, nodeId }) => others.includes(service) && nodeId !== own.nodeId)
+    const rivals = others
+      .flatMap((name) => joinedCopiesOf(name, place.storage.name))
+      .filter(({ nodeId }) => nodeId !== own.nodeId)
       .map(({ service, nodeName }) => ({ service, node: nodeName }));
     if (rivals.length === 0) return [];
     const stopped = owner.replicas === 0 && { isStopped: true as const };
@@ -35,12 +52,21 @@ export function groupCopyFindings(transition: Transition, facts: Facts): Finding
   });
 }
 
-/** Returns the volumes whose copies the plan compares. A release that adds no service to a placement group has none. */
-export function joinedVolumes({ before, after }: Transition): JoinedVolume[] {
+/** Returns the storage whose copies the plan compares. It is empty unless a release extends a group or joins replicas. */
+export function joinedVolumes(transition: Transition): JoinedVolume[] {
+  const { before, after } = transition;
   const live = new Map(before.map((service) => [service.name, service]));
   const removed = absentFrom(before, after);
-  return [...Map.groupBy(after, groupOf)].flatMap(([group, members]) => {
-    if (group === undefined) return [];
+  const joined = updatesOf(transition).flatMap(({ before: now, after: next }) =>
+    sharesOneCopy(next.labels) &&
+    !sharesOneCopy(now.labels) &&
+    (hasSeveralTasks(now) || now.replicas === 0)
+      ? now.name
+      : [],
+  );
+  const sets = Map.groupBy(after, (one) => groupOf(one) ?? (joined.includes(one.name) && one));
+  return [...sets].flatMap(([key, members]) => {
+    if (key === false) return [];
     const owned = members.flatMap((member) => {
       const now = live.get(member.name);
       // A new service can be a removed one with another name.
@@ -52,28 +78,63 @@ export function joinedVolumes({ before, after }: Transition): JoinedVolume[] {
     const unique = new Map(owned.map((one) => [`${one.owner.name}:${one.place.path}`, one]));
     return [...unique.values()].flatMap(({ owner, place }) => {
       const earlier = groupOf(owner);
-      const isPeer = (name: string) => earlier !== undefined && groupOf(live.get(name)) === earlier;
-      const others = names.filter((name) => name !== owner.name && !isPeer(name));
+      const isPeer = (name: string) =>
+        name === owner.name || (earlier !== undefined && groupOf(live.get(name)) === earlier);
+      const others = names.filter((name) => joined.includes(name) || !isPeer(name));
       return others.length === 0 ? [] : [{ owner, place, others }];
     });
   });
 }
 
-const nameOf = ({ name }: ServiceView) => name;
-
-/** Returns the placement group of a service. The label has no effect on a service that can run on several nodes. */
-function groupOf(service: ServiceView | undefined): string | undefined {
-  if (service?.replicas === undefined) return undefined;
-  const runsOnOneNode = !hasSeveralTasks(service) || sharesOneCopy(service.labels);
-  return runsOnOneNode ? service.labels[PLACE_GROUP_LABEL] : undefined;
+/** Returns the services whose copies can change the plan, by the name of the volume or the host path. */
+export function copiesInQuestion(transition: Transition): Map<string, Set<string>> {
+  const reduced = transition.before.filter((now) => {
+    const next = transition.after.find(({ name }) => name === now.name);
+    const isReduced = next === undefined || (next.replicas ?? 0) < (now.replicas ?? 0);
+    return (
+      isReduced && hasSeveralTasks(now) && !hasSeparateCopies(now) && !sharesOneCopy(now.labels)
+    );
+  });
+  const uses = [
+    ...joinedVolumes(transition).map(({ owner, place, others }) => ({
+      place,
+      owners: [owner.name, ...others],
+    })),
+    ...reduced.flatMap((now) =>
+      commonPlaces(now)
+        .filter(isPersistent)
+        .map((place) => ({ place, owners: [now.name] })),
+    ),
+    ...constrainedPaths(transition),
+  ];
+  const byName = Map.groupBy(uses, ({ place }) => place.storage.name);
+  return new Map(
+    [...byName].map(([name, all]) => [name, new Set(all.flatMap(({ owners }) => owners))]),
+  );
 }
 
-/** Returns the written local volumes that a service keeps. `dataFindings` reports those whose path gets other storage. */
+/** Reports whether the replicas of a service can have data in several copies of a place. */
+export function hasSeveralCopies(service: ServiceView, place: Place, facts: Facts): boolean {
+  if (!isPerNode(place) || isOfSlot(service, place)) return false;
+  const copies = (facts.volumeCopies ?? []).filter(
+    (one) => one.service === service.name && one.volume === place.storage.name,
+  );
+  return hasSeparateCopies(service) || copies.length > 1;
+}
+
+const nameOf = ({ name }: ServiceView) => name;
+
+/** Returns the placement group of a service. The label has no effect on replicas with separate copies. */
+function groupOf(service: ServiceView | undefined): string | undefined {
+  return service && !hasSeparateCopies(service) ? service.labels[PLACE_GROUP_LABEL] : undefined;
+}
+
+/** Returns the written local storage that a service keeps. `dataFindings` reports those whose path gets other storage. */
 function keptPlaces(before: ServiceView, after: ServiceView): Place[] {
   const mounted = placesOf(after).map(({ storage }) => storage.name);
   return placesOf(before).filter((place) => {
-    const { kind, name } = place.storage;
-    const isLocal = kind === 'volume' && isPerNode(place) && isPersistent(place);
+    const { name } = place.storage;
+    const isLocal = isPerNode(place) && isPersistent(place);
     const isReplaced = (placeAt(after, place.path, place.slot)?.storage.name ?? name) !== name;
     return isLocal && mounted.includes(name) && !isReplaced;
   });

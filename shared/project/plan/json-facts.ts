@@ -19,12 +19,15 @@ export function factsOfJson(
     formerVolumes:
       json.FormerVolumes?.map(({ Service, Volume }) => ({ service: Service, volume: Volume })) ??
       [],
-    volumeCopies: (json.VolumeCopies ?? []).map(({ Service, Volume, NodeID, NodeName }) => ({
-      service: Service,
-      volume: Volume,
-      nodeId: NodeID,
-      nodeName: NodeName,
-    })),
+    volumeCopies: (json.VolumeCopies ?? []).map(
+      ({ Service, Volume, NodeID, NodeName, Excluded = false }) => ({
+        service: Service,
+        volume: Volume,
+        nodeId: NodeID,
+        nodeName: NodeName,
+        isExcluded: Excluded,
+      }),
+    ),
     earlierSpecs: json.EarlierSpecs.map(({ Spec, Release, User = '' }) => ({
       spec: viewOfJson(Spec, networks),
       ...(Release !== undefined && { changedBy: { release: Release, user: User } }),

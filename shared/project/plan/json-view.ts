@@ -108,6 +108,14 @@ export function viewOfJson(given: Spec, networks?: ReadonlyMap<string, string>):
     secrets,
     configs,
     constraints: task.Placement?.Constraints ?? [],
+    maxReplicasPerNode: task.Placement?.MaxReplicas ?? 0,
+    hasHostPort: (EndpointSpec?.Ports ?? []).some(
+      (port) => port.PublishMode === 'host' && port.PublishedPort,
+    ),
+    reservations: {
+      nanoCpus: task.Resources?.Reservations?.NanoCPUs ?? 0,
+      memoryBytes: task.Resources?.Reservations?.MemoryBytes ?? 0,
+    },
     settings: settingsOf({ ...spec, TaskTemplate: { ...task, Networks, ContainerSpec } }, SETTINGS),
   };
 }

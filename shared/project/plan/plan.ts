@@ -5,8 +5,10 @@ import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
-import { groupCopyFindings, joinedVolumes } from './group-copies.ts';
+import { copiesInQuestion, groupCopyFindings, joinedVolumes } from './group-copies.ts';
 import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
+import { oneCopyFindings } from './one-copy.ts';
+import { constrainedPaths, leftPathFindings } from './placement.ts';
 import type { ServiceView } from './service-view.ts';
 import { settingFindings } from './settings.ts';
 import { writerFindings } from './writers.ts';
@@ -24,6 +26,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
     ...withCarries(dataFindings(transition, facts), transition, facts),
     ...groupCopyFindings(transition, facts),
+    ...leftPathFindings(transition, facts),
     ...unusedFormerVolumes(transition, facts),
     ...writerFindings(transition, facts),
     ...databaseSettingFindings(transition, facts),
@@ -31,6 +34,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...overwrittenChanges(transition, facts),
     ...(facts.unchecked ?? []).map((fact): Finding => ({ code: 'unchecked', ...fact })),
     ...ordinary,
+    ...oneCopyFindings(transition, facts),
     ...databaseFindings(transition, facts),
     ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),
     ...(facts.leftOver ?? []).map((service): Finding => {
@@ -49,7 +53,7 @@ export function storageInQuestion(transition: Transition, facts: Facts = {}): st
     .filter((field): field is Storage => typeof field === 'object' && 'subpath' in (field ?? {}))
     .filter(({ kind, name }) => ['volume', 'host-path'].includes(kind) && !name.includes('{{'))
     .map(({ name }) => name);
-  const joined = joinedVolumes(transition).map(({ place }) => place.storage.name);
+  const joined = [...copiesInQuestion(transition).keys()];
   return [...new Set([...names, ...joined.filter((name) => !name.includes('{{'))])];
 }
 
@@ -68,7 +72,12 @@ export function servicesWithVacatedPaths(transition: Transition): ServiceView[] 
 /** Reports whether any facts about volumes and images could make the plan destructive. */
 export function mayBeDestructive(transition: Transition): boolean {
   const isHiding = ofClass(dataFindings(transition, {}), 'destructive').length > 0;
-  const needingFacts = [joinedVolumes, servicesWithNewVolumes, servicesWithVacatedPaths];
+  const needingFacts = [
+    joinedVolumes,
+    constrainedPaths,
+    servicesWithNewVolumes,
+    servicesWithVacatedPaths,
+  ];
   return isHiding || needingFacts.some((list) => list(transition).length > 0);
 }
 

@@ -33,8 +33,7 @@ const CONCERNS: {
   'data-not-remounted': 'question',
   'data-stays-behind': 'question',
   'copies-left': 'question',
-  'copies-given-up': 'question',
-  'separate-copies': 'question',
+  'empty-replicas': 'question',
   'service-renamed': 'question',
   'database-relocated': 'question',
   'database-renamed': 'question',
@@ -45,6 +44,7 @@ const CONCERNS: {
     to === 0 || kept.length + perNode.length > 0 ? 'question' : 'note',
 
   'second-writer': 'question',
+  'replicas-cannot-fit': 'question',
   'image-with-data': ({ isDatabaseUpgrade }) => (isDatabaseUpgrade ? 'question' : 'note'),
   'postgres-mount-outdated': 'question',
   'secret-in-image': ({ isServed }) => (isServed ? 'question' : 'note'),

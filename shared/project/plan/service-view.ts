@@ -34,6 +34,8 @@ export type PortView = Readonly<{
 /** A mounted secret or config. `name` includes its version. */
 export type FileView = Readonly<{ name: string; target: string; options: unknown }>;
 
+export type Capacity = Readonly<{ nanoCpus: number; memoryBytes: number }>;
+
 export type ServiceView = Readonly<{
   name: string;
   labels: StringMap;
@@ -54,6 +56,12 @@ export type ServiceView = Readonly<{
   secrets: readonly FileView[];
   configs: readonly FileView[];
   constraints: readonly string[];
+  /** 0 for no limit. */
+  maxReplicasPerNode: number;
+  /** Whether a fixed port is published in host mode, so that a node can run only one task. */
+  hasHostPort: boolean;
+  /** The reservations of one task. */
+  reservations: Capacity;
   /** The values of all fields, by the name of the setting that they belong to. They are only compared. */
   settings: ReadonlyMap<string, unknown>;
 }>;

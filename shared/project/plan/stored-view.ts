@@ -98,6 +98,14 @@ export function viewOfStored(spec: ServiceSpec): ServiceView {
       options: file,
     })),
     constraints: spec.task?.placement?.constraints ?? [],
+    maxReplicasPerNode: spec.task?.placement?.maxReplicasPerNode ?? 0,
+    hasHostPort: (spec.endpoint?.ports ?? []).some(
+      (port) => port.publishMode === 'host' && port.publishedPort,
+    ),
+    reservations: {
+      nanoCpus: spec.task?.resources?.reservations?.nanoCpus ?? 0,
+      memoryBytes: spec.task?.resources?.reservations?.memoryBytes ?? 0,
+    },
     settings: settingsOf(spec, SETTINGS),
   };
 }

@@ -4,6 +4,7 @@ import { withoutDigest } from '../../docker/reference.ts';
 import { formatBinarySize } from '../../docker/size.ts';
 import { POSTGRES, POSTGRES_HOME, SCRIPT_DIRECTORY } from '../../model/service/databases.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
+import { oneCopyText } from '../../model/volume/one-copy-text.ts';
 import { printable } from '../../text/text.ts';
 import { briefFinding, shorterVersions } from './brief.ts';
 import type { UncheckedFact, WrittenDirectory } from './facts.ts';
@@ -66,7 +67,7 @@ const UNREPLICATED: Readonly<
     `${service} is a member of an availability group, which replicates its own data`,
   'read-only': () => 'no service writes to it',
   'several-tasks': (service) =>
-    `${service} can have several tasks, and each node then has its own copy: add "x-copies: one" to the volume`,
+    `${service} can have a copy on each node of its replicas: add "x-copies: one" to the volume`,
   cache: (service) => `${service} has the label shoal.place-volume=ignore`,
   template: () => 'its name is a template',
   pinned: (service) => `the constraints or the host paths of ${service} allow only one node`,
@@ -106,7 +107,9 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'data-deleted': ({ service, path, to }) =>
     `${service} loses its data at ${path}, because ${storageText(to)} replaces an anonymous volume, which is deleted with its task`,
   'copy-replaced': ({ service, path, data, node, others }) =>
-    `${service} can lose its data at ${path}, because its placement group runs on one node and uses only one copy of ${storageText(data)}. ${service} has its copy on ${node}, ${list(others.map((one) => `${one.service} has another on ${one.node}`))}, and the copies are not merged`,
+    `${service} can lose its data at ${path}, because ${others.every((one) => one.service === service) ? 'its replicas run on one node and use' : 'its placement group runs on one node and uses'} only one copy of ${storageText(data)}. ${service} has its copy on ${node}, ${list(others.map((one) => `${one.service} has another on ${one.node}`))}, and the copies are not merged`,
+  'host-path-left': ({ service, path, data, nodes }) =>
+    `${service} loses its data at ${path}, because ${storageText(data)} stays on ${list(nodes)}, which its new placement excludes`,
   'secret-returns': ({ service, secret }) =>
     `${service} gets a value of secret ${secret} that "secret rotate" has replaced`,
   'data-unmounted': ({ service, path, from, movedTo }) =>
@@ -127,7 +130,7 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'driver-ignored': ({ service, volume }) =>
     `${service} changes the driver or the options of volume ${volume}. A node that has the volume keeps it as it is, and other nodes create a different one`,
   'data-stays-behind': ({ service, kept }) =>
-    `the new placement of ${service} can move its tasks to other nodes, while its data in ${storages(kept)} stays on the current ones`,
+    `the new placement of ${service} can exclude the nodes that have its data in ${storages(kept)}, which does not move with its tasks`,
   'fewer-replicas': ({ service, from, to, kept, perNode }) =>
     [
       `${service} goes from ${from === 'global' ? 'one task on each node' : from} to ${to} ${to === 1 ? 'replica' : 'replicas'}`,
@@ -136,14 +139,14 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     ]
       .filter(Boolean)
       .join('. '),
-  'second-writer': ({ service, data, isPerNode, other }) =>
-    other === undefined
-      ? `several tasks of ${service} write to ${storageText(data)}, which can corrupt a database${isPerNode ? '. Tasks on other nodes get separate copies without the current data' : ''}`
-      : `${service} starts to write to ${storageText(data)}, which ${other} also writes to`,
-  'separate-copies': ({ service, data, isDatabase }) =>
-    `the replicas of ${service} get a separate copy of ${storages(data)} on each node, so a file that one of them writes is missing for the others. ${isDatabase ? 'Database servers cannot share one copy, so run one replica' : 'To share one copy on one node, as in Compose, add "x-copies: one" to the volume'}. To keep separate copies, add "x-copies: per-node"`,
-  'copies-given-up': ({ service, data }) =>
-    `all replicas of ${service} continue with the first replica's copy of ${storages(data)}. The copies on other nodes stay there, and are not merged`,
+  'second-writer': ({ service, data, other }) =>
+    `${service} starts to write to ${storageText(data)}, which ${other} also writes to`,
+  'empty-replicas': ({ service, data }) =>
+    `the replicas of ${service} on other nodes start without the data in ${storages(data)}, because each node has its own copy. To share one copy on one node, set the service label shoal.place-copies=one`,
+  'replicas-cannot-fit': ({ service, data, obstacle }) =>
+    oneCopyText({ service, data: storageText(data), obstacle }),
+  'one-node': ({ service, data }) =>
+    oneCopyText({ service, data: storageText(data) }).replace(/^a/, 'A'),
   'image-with-data': ({ service, from, to, data }) =>
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
   'database-emptied': ({ service, image }) =>
@@ -336,6 +339,8 @@ export function remedyText(finding: Finding, canCopy = true): string | undefined
 function remedyOf(finding: Finding, canCopy: boolean): string | undefined {
   if (finding.code === 'secret-returns')
     return `To keep the new value of secret ${finding.secret}, put it in the secret's file or variable, or declare the secret with "external: true" and "name: ${finding.secret}".`;
+  if (finding.code === 'host-path-left')
+    return `To keep the data of ${finding.service} at ${finding.path}, let it run on ${list(finding.nodes)}, or stop its writes and copy ${finding.data.name} to the new node first.`;
   if (finding.code === 'copy-replaced') {
     const { service, path, isStopped } = finding;
     const first = preparationText(service, isStopped);

@@ -27,6 +27,7 @@ import type { ClusterApi } from '../steps/apply.ts';
 import { readTogether } from '../steps/read-together.ts';
 import { stackPath } from '../steps/release.ts';
 import type { EarlySearches } from './early-searches.ts';
+import { type LimitFacts, readLimitFacts } from './read-limits.ts';
 import { type ServiceFiles, TaskSearches, tasksPath } from './task-searches.ts';
 
 const MAX_ATTEMPTS = 3;
@@ -37,12 +38,12 @@ type ContainerFacts = Required<
   Pick<Facts, 'imageVolumes' | 'nextImageVolumes' | 'stopped' | 'writtenFiles' | 'unchecked'>
 >;
 
-/** Finds out what the tasks that a release replaces have written, and which volumes their images declare. */
+/** Finds out what the tasks that a release replaces have written, which volumes their images declare, and what limits their replicas. */
 export async function readContainerFacts(
   api: FactReader,
   transition: Transition,
   early?: EarlySearches,
-): Promise<ContainerFacts> {
+): Promise<ContainerFacts & LimitFacts> {
   const gainsVolume = servicesWithNewVolumes(transition);
   const [lookups, searches] = [new ImageLookups(api), new TaskSearches(api)];
   const imageVolumes = new Map<string, readonly string[]>();
@@ -75,7 +76,15 @@ export async function readContainerFacts(
     if ('paths' in declared) nextImageVolumes.set(service, declared.paths);
     else unchecked.push([{ service, check: 'next-image-volumes', reason: declared.problem }]);
   }
-  return { imageVolumes, nextImageVolumes, stopped, writtenFiles, unchecked: unchecked.flat() };
+  const limits = await readLimitFacts(api, transition);
+  return {
+    imageVolumes,
+    nextImageVolumes,
+    stopped,
+    writtenFiles,
+    unchecked: unchecked.flat(),
+    ...limits,
+  };
 }
 
 /** Repeats a search with gaps, because those stop a script. Reading the tasks again waits for the end of an election. */

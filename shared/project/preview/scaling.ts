@@ -3,6 +3,7 @@ import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
 import type { Facts, Transition } from '../plan/facts.ts';
 import type { Finding } from '../plan/findings.ts';
+import { factsOfJson } from '../plan/json-facts.ts';
 import { viewOfJson } from '../plan/json-view.ts';
 import { planChanges, storageInQuestion } from '../plan/plan.ts';
 import { replacedServices, withAnonymousVolumes } from '../plan/written-files.ts';
@@ -51,8 +52,11 @@ async function storageFacts(api: ClusterApi, scalings: readonly Scaling[]): Prom
     const plan = { allowDestructive: false, ownVolumes: [] };
     return checkRelease(api, stack, { steps, services: [], plan });
   });
-  const found = await Promise.all(checks);
-  return { storage: new Map(found.flatMap(({ facts }) => Object.entries(facts?.Storage ?? {}))) };
+  const found = (await Promise.all(checks)).map(({ facts }) => factsOfJson(facts, new Map()));
+  return {
+    storage: new Map(found.flatMap(({ storage = [] }) => [...storage])),
+    volumeCopies: found.flatMap(({ volumeCopies = [] }) => volumeCopies),
+  };
 }
 
 function transitionOf(scalings: readonly Scaling[]): Transition {

@@ -14,8 +14,10 @@ export type BindSource = Readonly<{
   source: string;
   path: string;
   isWritable: boolean;
-  /** Whether a service with a single task writes to it, which must not move to another node's copy. */
+  /** Whether a service that runs on one node writes to it, which must not move to another node's copy. */
   holdsData: boolean;
+  /** Whether services write only logs, caches or temporary files to it. */
+  isScratch: boolean;
   /** Whether a mount allows creating it, as the short syntax does. */
   canCreate: boolean;
   /** Whether a mount has `create_host_path: true`. */
@@ -173,7 +175,8 @@ function recordedHost(
   const kept = record.nodes.filter((id) =>
     nodes.some(({ ID, Sources }) => ID === id && Sources[path] !== 'missing'),
   );
-  const ids = bind.holdsData && kept.length > 0 ? kept : [...new Set([...kept, ...having])];
+  const isTied = bind.holdsData && !isOnFileServer(nodes, path);
+  const ids = isTied && kept.length > 0 ? kept : [...new Set([...kept, ...having])];
   return { ...record, nodes: ids.toSorted() };
 }
 
@@ -188,6 +191,14 @@ function onHost(
   const ids = isDeployed ? nodes.map(({ ID }) => ID).filter((id) => !lacking.includes(id)) : having;
   const isEverywhere = lacking.length === 0 && (isSystemPath(path) || having.length === 0);
   return { source, kind: 'host', path, ...(!isEverywhere && { nodes: ids.toSorted() }) };
+}
+
+/** Reports whether a path is on a file server on every node that has it. */
+export function isOnFileServer(nodes: BindFacts['nodes'] = [], path: string): boolean {
+  const having = nodes.filter(({ Sources }) => Sources[path] === 'present');
+  return (
+    having.length > 0 && having.every(({ FileServerPaths }) => FileServerPaths?.includes(path))
+  );
 }
 
 function idsWith(nodes: BindFacts['nodes'], source: string, ...states: string[]): string[] {

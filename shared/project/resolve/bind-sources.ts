@@ -1,7 +1,7 @@
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isWithin, relativeSource } from '../../model/volume/bind-paths.ts';
-import { isOnEveryNode } from '../../model/volume/classify.ts';
-import { hasOneNode } from '../compose/one-task.ts';
+import { isOnEveryNode, isScratchTarget } from '../../model/volume/classify.ts';
+import { canRunOnOneNode, hasOneNode } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
 import { Entry, type Tree } from '../compose/reader.ts';
 import type { BindSource } from './bind-decisions.ts';
@@ -51,11 +51,13 @@ export function bindSourcesOf(inputs: SourceInputs): BindSource[] {
     const isInProject =
       relativeSources.has(path) || (directory !== '/' && isWithin(directory, path));
     const writers = all.filter(({ mount }) => !mount.ReadOnly);
+    const isScratch = writers.every(({ mount }) => isScratchTarget(mount.Target ?? ''));
     return {
       source: isInProject ? relativeSource(directory, path) : path,
       path,
       isWritable: writers.length > 0,
-      holdsData: writers.some(({ spec }) => hasOneNode(spec)),
+      holdsData: writers.some(({ spec }) => (isScratch ? hasOneNode(spec) : canRunOnOneNode(spec))),
+      isScratch,
       canCreate: all.some(({ mount, isShort }) => isShort || mount.BindOptions?.CreateMountpoint),
       asksForHostPath: all.some(({ mount }) => mount.BindOptions?.CreateMountpoint),
       isDeployed: deployed.has(path),

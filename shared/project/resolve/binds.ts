@@ -7,6 +7,7 @@ import { absolutePath, mountPathOf } from '../compose/paths.ts';
 import { Entry } from '../compose/reader.ts';
 import type { Stack } from '../compose/stack.ts';
 import { withNamedVolumes } from './anonymous-volumes.ts';
+import { type BindContents, contentOf, withOneCopy } from './bind-contents.ts';
 import { usersOfBind } from './bind-copies.ts';
 import {
   type BindDecision,
@@ -16,6 +17,7 @@ import {
   enclosingSources,
   hasVolume,
   isOfProject,
+  isOnFileServer,
 } from './bind-decisions.ts';
 import { type BindRecord, recordsOf } from './bind-records.ts';
 import { bindSourcesOf, sourcePathOf } from './bind-sources.ts';
@@ -26,14 +28,10 @@ import {
   type UnplacedVolume,
   withGroupVolumes,
 } from './existing-volumes.ts';
-import {
-  checkNamedNode,
-  namedNodeOf,
-  type Separate,
-  sharingOf,
-  withGroups,
-} from './place-groups.ts';
+import { withDataNodes } from './host-path-nodes.ts';
+import { checkNamedNode, namedNodeOf, type Separate, withGroups } from './place-groups.ts';
 import { type BindReplacements, volumesBelow, withBinds } from './replace-binds.ts';
+import { sharingOf } from './sharing.ts';
 import { type Shipment, type ShipmentRequest, shipmentOf, withUpdate } from './shipments.ts';
 import { type FoundSources, lookUpSources } from './source-lookup.ts';
 import type { SummaryLine } from './summary-line.ts';
@@ -51,7 +49,21 @@ export type StorageChange = Readonly<{
 }>;
 
 type Resolved = Omit<StorageChange, 'adoptions' | 'unplaced' | 'separate'> &
-  Readonly<{ services: readonly ServiceSpecJson[]; sources: readonly string[] }>;
+  Readonly<{
+    services: readonly ServiceSpecJson[];
+    sources: readonly string[];
+    contents: BindContents;
+    remotePaths: readonly string[];
+  }>;
+
+const WITHOUT_BINDS: Omit<Resolved, 'services'> = {
+  sources: [],
+  contents: new Map(),
+  remotePaths: [],
+  shipments: [],
+  summary: [],
+  notes: [],
+};
 
 /**
  * Resolves the binds and the groups of a stack's services, without changing the cluster. A deployment converts its file
@@ -93,9 +105,13 @@ export class StackBinds {
     const { isRemote, exists: existsLocally } = this.#files;
     const inputs = { ...project, stack, directory, live, existsLocally, isRemote };
     const bound = await this.#binds(bindSourcesOf({ ...inputs, services: current }), current, live);
-    const services = read.services.map(
-      (spec) => bound.services.find(({ Name }) => Name === spec.Name) ?? spec,
-    );
+    const { contents, remotePaths } = bound;
+    const services = read.services.map((spec) => {
+      const [resolved, deployed] = [bound.services, live].map((specs) =>
+        specs.find(({ Name }) => Name === spec.Name),
+      );
+      return resolved ? withOneCopy(resolved, deployed, contents) : spec;
+    });
     const inFile = new Entry(project.tree, '').at('services');
     const joins = new Map(
       current.flatMap(({ Name }) => {
@@ -107,7 +123,7 @@ export class StackBinds {
     const describe = (volume: string) =>
       bound.sources.find((source) => bindVolumeName(stack, source) === volume) ??
       `volume ${volume}`;
-    const groupInputs = { stack, services, live, joins, isHeld, describe };
+    const groupInputs = { stack, services, live, joins, contents, remotePaths, isHeld, describe };
     const sets = sharingOf(groupInputs);
     const needsNodes = sets.length > 0 || namedNodeOf(services) !== undefined;
     const nodes = needsNodes ? await this.#engine.get<NodeJson[]>('/nodes') : [];
@@ -135,8 +151,7 @@ export class StackBinds {
     live: readonly ServiceSpecJson[],
   ): Promise<Resolved> {
     const [stack, directory] = [this.#stack, this.#directory];
-    const unchanged = { services, sources: [], shipments: [], summary: [], notes: [] };
-    if (sources.length === 0) return unchanged;
+    if (sources.length === 0) return { ...WITHOUT_BINDS, services };
     const recorded = live.flatMap(recordsOf);
     const kept = sources
       .filter(({ isDeployed }) => isDeployed && this.#files.deployedSecret !== undefined)
@@ -151,7 +166,8 @@ export class StackBinds {
       ...sources.flatMap(enclosingSources).map((source) => bindVolumeName(stack, source)),
     ]);
     const facts = { stack, directory, records, nodes: found.Nodes };
-    const decisions = decideBinds(sources, facts);
+    const decided = decideBinds(sources, facts);
+    const decisions = await withDataNodes(this.#engine, sources, decided, facts);
     const byPath = new Map(sources.map(({ source, path }) => [path, decisions.get(source)]));
     const covered = [...byPath].flatMap(([path, its]) => (its?.kind === 'host' ? [] : path));
     // A volume stays part of a mounted directory, even if the file no longer names the volume's own source.
@@ -210,6 +226,15 @@ export class StackBinds {
     return {
       services: servicesWith(shipments),
       sources: volumes.map(({ source }) => source),
+      contents: new Map(
+        packed.map((one) => [
+          bindVolumeName(stack, one.source),
+          contentOf(one, facts, this.#files),
+        ]),
+      ),
+      remotePaths: roots.flatMap(({ path }) =>
+        path && isOnFileServer(facts.nodes, path) ? path : [],
+      ),
       shipments,
       summary: described.map(({ bind, decision }) => ({
         ...textsOf(bind.source, decision, summaryOf(bind, decision, facts)),
@@ -345,7 +370,7 @@ function notesOf(bind: BindSource, decision: BindDecision, facts: BindFacts): st
     if (having.length > 0 || creates) return [];
     return bind.asksForHostPath && bind.holdsData && !bind.isDeployed
       ? [
-          `${path} is created on the node of each task, and its data does not follow the task: add a placement constraint, or use the short syntax`,
+          `${path} is created on the node of the first task, which then cannot move: to choose that node, add a placement constraint. To get a volume that moves, use the short syntax`,
         ]
       : [];
   }

@@ -5,7 +5,7 @@ import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.t
 import { ShoalError } from '../../errors.ts';
 import { PLACE_GROUP_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { hasCacheVolumes } from '../../model/volume/classify.ts';
-import { hasOneNode } from '../compose/one-task.ts';
+import { canRunOnOneNode } from '../compose/one-task.ts';
 import { mountsOf } from './bind-records.ts';
 import type { ClusterReader } from './client.ts';
 import type { FoundSources } from './source-lookup.ts';
@@ -36,7 +36,7 @@ const mountSourcesOf = (services: readonly ServiceSpecJson[]) =>
   new Set(services.flatMap(mountsOf).map(({ Source }) => Source));
 
 const staysWithVolume = (spec: ServiceSpecJson) =>
-  hasOneNode(spec) && !hasCacheVolumes(spec.Labels ?? {});
+  canRunOnOneNode(spec) && !hasCacheVolumes(spec.Labels ?? {});
 
 /**
  * Looks up the volumes that no deployed service of the stack mounts. Throws ShoalError `invalid-argument` if an external

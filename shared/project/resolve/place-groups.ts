@@ -1,77 +1,26 @@
-// Finds the services of a stack that must run on one node, and labels them for the scheduler.
+// Labels the services of a stack that must run on one node for the scheduler.
 
-import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { NodeJson } from '../../docker/api/swarm.ts';
 import { NANO_CPUS_PER_CPU } from '../../docker/units.ts';
 import { PLACE_GROUP_LABEL, PLACE_GROUP_RESERVE_LABEL } from '../../labels/names.ts';
 import { meetsConstraints, NODE_ROLES, parseConstraints } from '../../model/service/constraint.ts';
-import { isWithin } from '../../model/volume/bind-paths.ts';
-import { isSystemPath } from '../../model/volume/classify.ts';
 import { printable } from '../../text/text.ts';
-import { hasOneNode } from '../compose/one-task.ts';
+import { canRunOnOneNode } from '../compose/one-task.ts';
 import { PlaceError } from '../compose/reader.ts';
 import { ANY_NODE, SINGLE_NODE_KEY, singleNodeOf } from '../compose/single-node.ts';
-import { mountsOf } from './bind-records.ts';
 import { constraintsOf, withConstraints } from './replace-binds.ts';
+import { isDeployedApart, isSingleGroup, type Sharing, type SharingInputs } from './sharing.ts';
 import type { SummaryLine } from './summary-line.ts';
 
-export type GroupInputs = Readonly<{
-  stack: string;
-  services: readonly ServiceSpecJson[];
-  live: readonly ServiceSpecJson[];
-  /** Maps a service to the service whose network namespace it joins. */
-  joins: ReadonlyMap<string, string>;
-  /** Reports whether a service keeps the Swarm meaning, and therefore its placement. */
-  isHeld: (service: string) => boolean;
-  /** Returns the name of a volume in messages. */
-  describe: (volume: string) => string;
-}>;
+export type GroupInputs = SharingInputs &
+  Readonly<{
+    stack: string;
+    /** Reports whether a service keeps the Swarm meaning, and therefore its placement. */
+    isHeld: (service: string) => boolean;
+  }>;
 
-/** Services that are connected by the things that they share. */
-export type Sharing = Readonly<{ members: readonly ServiceSpecJson[]; shared: readonly Shared[] }>;
-/** `volume` is set if the shared thing is a volume. */
-type Shared = Readonly<{ text: string; volume?: string }>;
 export type Separate = Sharing & Readonly<{ obstacle: string }>;
-
-/**
- * Returns the sets of services that share storage or a network namespace, directly or through other services. A set has
- * a single member only if the tasks of that service share storage with each other.
- */
-export function sharingOf({ services, joins, describe }: GroupInputs): Sharing[] {
-  if (isSingleGroup(services)) return [{ members: services, shared: [] }];
-  const sharedBy = (a: ServiceSpecJson, b: ServiceSpecJson): Shared[] => [
-    ...mountsOf(a).flatMap((one) => mountsOf(b).flatMap((other) => storage(one, other, describe))),
-    ...(joins.get(a.Name) === b.Name || joins.get(b.Name) === a.Name
-      ? [{ text: 'a network namespace' }]
-      : []),
-  ];
-  const open = new Set(services);
-  const result: Sharing[] = [];
-  for (const first of open) {
-    const members = new Set([first]);
-    const shared = new Map<string, Shared>();
-    for (const member of members) {
-      open.delete(member);
-      for (const other of open) {
-        const things = sharedBy(member, other);
-        if (things.length > 0) members.add(other);
-        for (const thing of things) shared.set(thing.text, thing);
-      }
-      if (hasOneNode(member)) continue;
-      for (const mount of mountsOf(member).filter(({ ReadOnly }) => !ReadOnly))
-        for (const thing of storage(mount, mount, describe)) shared.set(thing.text, thing);
-    }
-    if (shared.size > 0)
-      result.push({
-        members: services.filter((each) => members.has(each)),
-        shared: [...shared.values()],
-      });
-  }
-  return result;
-}
-
-const isSingleGroup = (services: readonly ServiceSpecJson[]): boolean =>
-  services.every((spec) => singleNodeOf(spec) === ANY_NODE);
 
 /** Returns the host name that `x-single-node` specifies, if any. */
 export function namedNodeOf(services: readonly ServiceSpecJson[]): string | undefined {
@@ -96,21 +45,6 @@ export function checkNamedNode(
   throw new PlaceError(SINGLE_NODE_KEY, text);
 }
 
-function storage(a: MountJson, b: MountJson, describe: GroupInputs['describe']): Shared[] {
-  const [one = '', other = ''] = [a.Source, b.Source];
-  if (a.Type !== b.Type || one === '' || `${one}${other}`.includes('{{')) return [];
-  if (a.Type === 'volume')
-    return one === other && isNodeLocal(a) ? [{ text: describe(one), volume: one }] : [];
-  if (a.Type !== 'bind' || (a.ReadOnly && b.ReadOnly) || [one, other].some(isSystemPath)) return [];
-  return isWithin(one, other) ? [{ text: one }] : isWithin(other, one) ? [{ text: other }] : [];
-}
-
-function isNodeLocal({ VolumeOptions }: MountJson): boolean {
-  const { Name = 'local', Options = {} } = VolumeOptions?.DriverConfig ?? {};
-  const isNetworked = !['', 'none', 'bind', 'tmpfs'].includes(Options.type ?? '');
-  return Name === 'local' && !isNetworked;
-}
-
 /**
  * Returns the services with the labels and constraints of their groups. `summary` describes the groups, and `separate`
  * has the sets that cannot be a group.
@@ -123,11 +57,12 @@ export function withGroups(
   const grouped = new Map<string, ServiceSpecJson>();
   const names = new Set<string>();
   const [summary, separate]: [SummaryLine[], Separate[]] = [[], []];
-  for (const { members, shared } of sets) {
-    const obstacle = obstacleTo(members, inputs, nodes);
+  for (const set of sets) {
+    const { members, shared } = set;
+    const obstacle = obstacleTo(set, inputs, nodes);
     if (obstacle !== undefined) {
       if (isSingleGroup(members)) throw new PlaceError(SINGLE_NODE_KEY, obstacle);
-      if (isOnOneNode(members, nodes)) continue;
+      if (nodes.length === 1 || isOnOneNode(members, nodes)) continue;
       separate.push({ members, shared, obstacle });
       continue;
     }
@@ -153,11 +88,19 @@ export function withGroups(
     const text = `services ${namesOf(members)} run on one node, because ${reason}`;
     summary.push({ text, isDeployed });
   }
-  return {
-    services: inputs.services.map((spec) => grouped.get(spec.Name) ?? spec),
-    summary,
-    separate,
-  };
+  const services = inputs.services.map((spec) => grouped.get(spec.Name) ?? spec);
+  return { services, summary: [...summary, ...leavingLines(services, inputs)], separate };
+}
+
+/** Names the services that leave their placement group. */
+function leavingLines(services: readonly ServiceSpecJson[], { live }: GroupInputs): SummaryLine[] {
+  const isMember = ({ Labels = {} }: ServiceSpecJson) => PLACE_GROUP_LABEL in Labels;
+  const leaving = services.filter(
+    (spec) => !isMember(spec) && live.some((one) => one.Name === spec.Name && isMember(one)),
+  );
+  if (leaving.length === 0) return [];
+  const text = `${namesOf(leaving)} ${leaving.length === 1 ? 'leaves its' : 'leave their'} placement group, and can run on any node that has ${leaving.length === 1 ? 'its' : 'their'} data`;
+  return [{ text }];
 }
 
 /** Describes the storage of which each node has its own copy. All users of a `replicated` volume run on its primary. */
@@ -175,18 +118,21 @@ export function separateCopyNotes(
 }
 
 const namesOf = (specs: readonly ServiceSpecJson[]) => specs.map(({ Name }) => Name).join(', ');
-const textOf = (shared: readonly Shared[]) => shared.map(({ text }) => text).join(', ');
+const textOf = (shared: Sharing['shared']) => shared.map(({ text }) => text).join(', ');
 
 function obstacleTo(
-  members: readonly ServiceSpecJson[],
-  { isHeld }: GroupInputs,
+  set: Sharing,
+  inputs: GroupInputs,
   nodes: readonly NodeJson[],
 ): string | undefined {
-  const spread = members.find((spec) => !hasOneNode(spec));
+  const [{ members }, { isHeld }] = [set, inputs];
+  const spread = members.find((spec) => !canRunOnOneNode(spec));
   if (spread !== undefined) return `${spread.Name} can have tasks on several nodes`;
   const held = members.find(({ Name }) => isHeld(Name));
   if (held !== undefined && !isSingleGroup(members))
     return `${held.Name} keeps its placement until you use --accept-changes`;
+  if (isDeployedApart(set, inputs))
+    return 'they were deployed that way. To continue with one copy, add "x-copies: one" to a volume that they share';
   if (new Set(members.flatMap(({ Labels }) => Labels?.[PLACE_GROUP_LABEL] ?? [])).size > 1)
     return `they have different values of ${PLACE_GROUP_LABEL}`;
   const all = new Set(members.flatMap(constraintsOf));

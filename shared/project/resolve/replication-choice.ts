@@ -5,7 +5,7 @@ import { AVAILABILITY_GROUP_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { replicatedNameOf } from '../../model/volume/auto-replication.ts';
 import { hasCacheVolumes, isDataPath } from '../../model/volume/classify.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
-import { hasOneNode } from '../compose/one-task.ts';
+import { canRunOnOneNode, hasOneNode } from '../compose/one-task.ts';
 import { mountKey, type ReplicateSettings, type VolumeReplicate } from '../compose/x-replicate.ts';
 import type { Finding, Unreplicated } from '../plan/findings.ts';
 import { mountsOf } from './bind-records.ts';
@@ -28,6 +28,7 @@ export type ChoiceFacts = Readonly<{
   nodes: readonly NodeJson[];
   /** The volumes that are replicated now. */
   replicated: ReadonlySet<string>;
+  live: readonly ServiceSpecJson[];
 }>;
 
 export function chooseReplicated(
@@ -98,9 +99,20 @@ function exceptionOf(
   if (uses.every(({ mount }) => mount.ReadOnly)) return { why: 'read-only' };
   const constraints = uses.flatMap(({ spec }) => constraintsOf(spec));
   const isPinned = constraints.length > 0 && eligible(constraints, facts.nodes).length < 2;
+  // Replicas that already use the local volume can have several copies, of which a conversion would keep only one.
+  const canHaveCopies = (spec: ServiceSpecJson) =>
+    facts.live.some(
+      (one) =>
+        one.Name === spec.Name &&
+        !hasOneNode(one) &&
+        mountsOf(one).some(({ Source }) => Source === name),
+    );
   return (
-    because('several-tasks', (spec) => !hasOneNode(spec)) ??
     because('cache', ({ Labels }) => hasCacheVolumes(Labels ?? {})) ??
+    because(
+      'several-tasks',
+      (spec) => !canRunOnOneNode(spec) || (!hasOneNode(spec) && canHaveCopies(spec)),
+    ) ??
     because('template', () => name.includes('{{')) ??
     because('pinned', (spec) => isPinned && constraintsOf(spec).length > 0)
   );

@@ -68,7 +68,7 @@ export async function replicationSteps(
   ]);
   const existing = new Map(clusterVolumesIn(Volumes).map((one) => [one.Name, one]));
   const names = new Set(existing.keys());
-  const choices = chooseReplicated(services, { settings, nodes, replicated: names });
+  const choices = chooseReplicated(services, { settings, nodes, replicated: names, live });
   const [steps, conversions, findings]: [Step[], VolumeContentJson[], Finding[]] = [[], [], []];
   for (const choice of choices) {
     const volume = existing.get(choice.name);

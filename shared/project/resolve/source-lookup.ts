@@ -45,6 +45,8 @@ function merged(entries: readonly NodeSourcesJson[]): NodeSourcesJson[] {
   return [...Map.groupBy(entries, ({ ID }) => ID).values()].map((parts) =>
     Object.assign({}, ...parts, {
       Sources: Object.assign({}, ...parts.map(({ Sources }) => Sources)),
+      EmptyPaths: parts.flatMap(({ EmptyPaths = [] }) => EmptyPaths),
+      FileServerPaths: parts.flatMap(({ FileServerPaths = [] }) => FileServerPaths),
     }),
   );
 }

@@ -74,27 +74,17 @@ test.serial('an existing service keeps its settings until the change is accepted
   t.regex((await stack('diff', 'held')).stderr, /held_added: environment.PASSWORD/);
 });
 
-test.serial('only new services get the volume policy follow, and they keep it', async (t) => {
-  const file = (image: string, more = '') => `services:
-  old: {image: ${image}, volumes: ["aa:/a"]}
-${more}volumes: {aa: , b: , c: , d: {driver_opts: {type: nfs, device: ":/d", o: addr=127.0.0.1}}}
-`;
-  const added = (image: string) => `  db: {image: ${image}, volumes: ["b:/b"]}
-  own: {image: a, volumes: ["c:/c"], deploy: {labels: {shoal.place-volume: prefer}}}
-  nfs: {image: a, volumes: ["d:/d"]}
-`;
-  await write('compose.yaml', file('a'));
-  await dockerDeploy('data');
-  for (const image of ['a', 'b']) {
-    await write('compose.yaml', file(image, added(image)));
+test.serial('the label for the default volume policy is neither added nor a change', async (t) => {
+  const deploy = async (labels: string) => {
+    const file = `services: {db: {image: a, volumes: ["aa:/a"], deploy: {labels: {${labels}}}}}`;
+    await write('compose.yaml', `${file}\nvolumes: {aa: }\n`);
     await stack('deploy', '-d', 'data');
-    t.deepEqual(
-      ['old', 'db', 'own', 'nfs'].map(
-        (key) => service(`data_${key}`)?.spec?.labels['shoal.place-volume'],
-      ),
-      [undefined, 'follow', 'prefer', undefined],
-    );
-  }
+    return service('data_db');
+  };
+  t.is((await deploy(''))?.spec?.labels['shoal.place-volume'], undefined);
+  const labeled = await deploy('shoal.place-volume: follow');
+  t.is(await deploy(''), labeled);
+  t.is((await deploy('shoal.place-volume: prefer'))?.spec?.labels['shoal.place-volume'], 'prefer');
 });
 
 test.serial('all invalid services are reported before the first change', async (t) => {

@@ -58,17 +58,20 @@ test.serial('a rollback names its variables, and replaces a volume only with a f
   t.like(await shoal('stack rollback --allow-empty-volumes --to 2 shop'), { code: 0 });
 });
 
-test.serial('scale names a second writer and the volumes that are no longer mounted', async (t) => {
-  await deploy('one', 'single');
-  const up = await shoal('scale --detach --stack one db=3');
-  t.like(up, { code: 0, stdout: 'one_db scaled to 3\n' });
-  t.regex(
-    up.stderr,
-    /^Plan for stack one .*\nWarning: several tasks of one_db write to volume single/,
-  );
+test.serial(
+  'scale names the one node of the replicas, and the volumes that are no longer mounted',
+  async (t) => {
+    await deploy('one', 'single');
+    const up = await shoal('scale --detach --stack one db=3');
+    t.like(up, { code: 0, stdout: 'one_db scaled to 3\n' });
+    t.regex(
+      up.stderr,
+      /^Plan for stack one .*\nAll replicas of one_db run on the node that has volume single/,
+    );
 
-  await deploy('many', 'part-{{.Task.Slot}}', 'x', 3);
-  const down = await shoal('service scale --detach --yes many_db=1');
-  t.like(down, { code: 0, stdout: 'many_db scaled to 1\n' });
-  t.regex(down.stderr, /\nWarning: many_db goes from 3 to 1 replica.*part-2, .*part-3 is kept/);
-});
+    await deploy('many', 'part-{{.Task.Slot}}', 'x', 3);
+    const down = await shoal('service scale --detach --yes many_db=1');
+    t.like(down, { code: 0, stdout: 'many_db scaled to 1\n' });
+    t.regex(down.stderr, /\nWarning: many_db goes from 3 to 1 replica.*part-2, .*part-3 is kept/);
+  },
+);

@@ -111,6 +111,23 @@ test('neither a deployment nor a rollback adds a server on the files of a databa
   await t.throwsAsync(world.client.create('service', { ...redis('db'), name: 'other' }), refusal);
 });
 
+test("a database that Docker's client renames starts after the old server has exited", async (t) => {
+  const { world } = await start(5000);
+  const redis = (name: string) => serviceSpec(name, 'redis:7', mounting(volume()));
+  const servers = () =>
+    [...world.store.all('task')].filter(({ status }) => status?.state === TaskState.RUNNING);
+  let most = 0;
+  world.store.onCommit(() => {
+    most = Math.max(most, servers().length);
+  });
+  await world.client.create('service', redis('old'));
+  await world.cluster.run(2000);
+  await world.client.remove('service', world.client.service('old')?.id ?? '');
+  await world.client.create('service', redis('new'));
+  await world.cluster.run(10_000);
+  t.deepEqual([most, servers().map(({ serviceName }) => serviceName)], [1, ['new']]);
+});
+
 test('a mark does not change the default order', async (t) => {
   const { world, overlaps } = await start();
   const options = mounting(volume(), { labels: { ...MARKED, ...ROUTED }, update: { order: '' } });

@@ -1,11 +1,17 @@
 import { within } from '../../../../shared/async/within.ts';
 import type { Clock } from '../../../../shared/clock.ts';
-import type { SourceState, SourceStatesJson } from '../../../../shared/docker/api/bind-sources.ts';
+import type { SourceState } from '../../../../shared/docker/api/bind-sources.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import { hasFiles, lookUpPath, requireTreeResponding } from '../../../../shared/io/user-paths.ts';
+import {
+  hasFiles,
+  isEmptyUserDirectory,
+  lookUpPath,
+  requireTreeResponding,
+} from '../../../../shared/io/user-paths.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { isWritten } from '../../../containers/shipped/io/written-state.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
+import type { ProbedState, ProbedStates } from '../source-routes.ts';
 
 const TIMEOUT_MS = 5_000;
 /** Maximum number of unfinished lookups. */
@@ -15,7 +21,7 @@ const MAX_PENDING = 256;
 export class SourceProbe {
   readonly #volumes: Pick<Volumes, 'get'>;
   readonly #clock: Clock;
-  readonly #pending = new Map<string, Promise<SourceState>>();
+  readonly #pending = new Map<string, Promise<ProbedState>>();
 
   constructor(volumes: Pick<Volumes, 'get'>, clock: Clock) {
     this.#volumes = volumes;
@@ -23,12 +29,15 @@ export class SourceProbe {
   }
 
   /** Returns the state of each source, which is an absolute path or the name of a volume. */
-  async states(sources: readonly string[]): Promise<SourceStatesJson> {
-    const states = sources.map(async (source) => [source, await this.#state(source)] as const);
+  async states(sources: readonly string[], findsEmpty = false): Promise<ProbedStates> {
+    const states = sources.map(async (source) => {
+      const state = await this.#state(source);
+      return [source, state === 'empty' && !findsEmpty ? 'present' : state] as const;
+    });
     return Object.fromEntries(await Promise.all(states));
   }
 
-  async #state(source: string): Promise<SourceState> {
+  async #state(source: string): Promise<ProbedState> {
     let lookup = this.#pending.get(source);
     if (lookup === undefined) {
       if (this.#pending.size >= MAX_PENDING) return 'unknown';
@@ -56,9 +65,11 @@ export class SourceProbe {
   }
 }
 
-function pathState(path: string): Promise<SourceState> {
-  return lookUpPath(path).then(
-    (found) => (found ? 'present' : 'missing'),
-    () => 'unknown',
-  );
+async function pathState(path: string): Promise<ProbedState> {
+  try {
+    if ((await lookUpPath(path)) === undefined) return 'missing';
+  } catch {
+    return 'unknown';
+  }
+  return (await isEmptyUserDirectory(path).catch(() => false)) ? 'empty' : 'present';
 }

@@ -304,7 +304,8 @@ export function factsJson({
     ...(keptCounts.length > 0 && { KeptCounts: keptCounts }),
     ...(deniedSources.length > 0 && { DeniedSources: deniedSources }),
     ...(volumeCopies.length > 0 && {
-      VolumeCopies: volumeCopies.map(({ service, volume, nodeId, nodeName }) => ({
+      VolumeCopies: volumeCopies.map(({ service, volume, nodeId, nodeName, isExcluded }) => ({
+        ...(isExcluded && { Excluded: true }),
         Service: service,
         Volume: volume,
         NodeID: nodeId,

@@ -1,7 +1,7 @@
 import type { FindingJson } from '../../../../shared/docker/api/extensions.ts';
 import type { ProblemJson } from '../../../../shared/docker/api/problems.ts';
 import { messageOf } from '../../../../shared/errors.ts';
-import { certificateAdvice, placementAdvice } from '../../doctor/advice.ts';
+import { certificateAdvice } from '../../doctor/advice.ts';
 import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
 import { warning } from '../../doctor/finding.ts';
 import { byLevel, findings } from '../../doctor/findings.ts';
@@ -59,11 +59,7 @@ async function readCluster({ access, clock }: Deps, { caller, signal }: Call): P
 }
 
 async function readAdvice(control: ControlClient, signal: AbortSignal): Promise<Finding[]> {
-  const [certificates, { locations }] = await Promise.all([
-    control.certificates(signal),
-    control.listVolumeLocations({ volume: '', nodeId: '' }, signal),
-  ]);
-  return [...certificateAdvice(certificates), ...placementAdvice(locations)];
+  return certificateAdvice(await control.certificates(signal));
 }
 
 function findingJson({ check, level, text, remedy, address }: Finding): FindingJson {

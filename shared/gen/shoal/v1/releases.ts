@@ -160,12 +160,14 @@ export interface PlanFacts_StorageEntry {
   value: string;
 }
 
-/** The copy of a local volume that a service uses, or returns to. Of several replicas, the first one counts. */
+/** A copy of a local volume or of a host path that a service uses, or returns to. */
 export interface ServiceCopy {
   service: string;
   volume: string;
   nodeId: string;
   nodeName: string;
+  /** Set for a host path with data on a node that the service's next constraints exclude. */
+  isExcluded: boolean;
 }
 
 /** A local volume that a removed service has used. The deployment creates a service of the same name. */
@@ -1618,7 +1620,7 @@ export const PlanFacts_StorageEntry: MessageFns<PlanFacts_StorageEntry> = {
 };
 
 function createBaseServiceCopy(): ServiceCopy {
-  return { service: "", volume: "", nodeId: "", nodeName: "" };
+  return { service: "", volume: "", nodeId: "", nodeName: "", isExcluded: false };
 }
 
 export const ServiceCopy: MessageFns<ServiceCopy> = {
@@ -1634,6 +1636,9 @@ export const ServiceCopy: MessageFns<ServiceCopy> = {
     }
     if (message.nodeName !== "") {
       writer.uint32(34).string(message.nodeName);
+    }
+    if (message.isExcluded !== false) {
+      writer.uint32(40).bool(message.isExcluded);
     }
     return writer;
   },
@@ -1683,6 +1688,14 @@ export const ServiceCopy: MessageFns<ServiceCopy> = {
             message.nodeName = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isExcluded = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1704,6 +1717,7 @@ export const ServiceCopy: MessageFns<ServiceCopy> = {
     message.volume = object.volume ?? "";
     message.nodeId = object.nodeId ?? "";
     message.nodeName = object.nodeName ?? "";
+    message.isExcluded = object.isExcluded ?? false;
     return message;
   },
 };

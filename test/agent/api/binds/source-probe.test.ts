@@ -38,6 +38,16 @@ test("an image's volume is written as soon as it has a file", async (t) => {
   t.deepEqual(await probe.states(['data']), { data: 'written' });
 });
 
+test('a directory is reported as empty only on request', async (t) => {
+  const path = await mkdtemp(join(tmpdir(), 'shoal-probe-'));
+  t.teardown(() => rm(path, { recursive: true }));
+  const probe = new SourceProbe({ get: () => Promise.reject(new Error()) }, new ManualClock());
+  t.deepEqual(await probe.states([path]), { [path]: 'present' });
+  t.deepEqual(await probe.states([path], true), { [path]: 'empty' });
+  await writeFile(join(path, 'rows'), '');
+  t.deepEqual(await probe.states([path], true), { [path]: 'present' });
+});
+
 test('a hung lookup is reported as unknown, and is not started again', async (t) => {
   const clock = new ManualClock();
   let lookups = 0;
@@ -103,7 +113,7 @@ test('an operator gets results only for the volumes in its scope', async (t) => 
   const reply = await handler?.({ caller, query, signal: new AbortController().signal } as Call);
   t.like(reply, { body: { Nodes: undefined, VolumeNodes: [{ ID: 'own' }, { ID: 'far' }] } });
   t.regex(JSON.stringify(reply), /"Sources":\{"shop_db":"written"\}/);
-  t.deepEqual(asked, ['source=shop_db']);
+  t.deepEqual(asked, ['source=shop_db&empty=1']);
 });
 
 test('an operator learns which of its existing volumes have a recorded node', async (t) => {

@@ -1,11 +1,10 @@
 import test from 'ava';
-import { certificateAdvice, placementAdvice } from '../../../../agent/api/doctor/advice.ts';
+import { certificateAdvice } from '../../../../agent/api/doctor/advice.ts';
 import { problem } from '../../../../agent/api/doctor/finding.ts';
 import { problemFindings } from '../../../../agent/api/doctor/problem-findings.ts';
 import type { Finding } from '../../../../agent/api/doctor/types.ts';
 import type { ProblemJson } from '../../../../shared/docker/api/problems.ts';
 import { CertificateState } from '../../../../shared/gen/shoal/v1/certificates.ts';
-import { LocationStatus } from '../../../../shared/gen/shoal/v1/locations.ts';
 
 const ofNode = (Kind: string, Severity: ProblemJson['Severity'], name: string): ProblemJson => ({
   ID: `${Kind}/${name}`,
@@ -53,7 +52,7 @@ test('problemFindings() does not repeat a host check, and summarizes many proble
   t.is(problemFindings(many, OPTIONS).at(-1)?.text, 'and 30 more');
 });
 
-test('the doctor advises on untrusted certificates and on services that can lose their data', (t) => {
+test('the doctor advises on untrusted certificates', (t) => {
   const certificates = [{ source: 'acme' }, { source: 'cluster' }].map((fields) =>
     CertificateState.fromPartial(fields),
   );
@@ -61,8 +60,4 @@ test('the doctor advises on untrusted certificates and on services that can lose
   t.regex(advice(false).join(), /^warning https ACME is disabled, so 1 of 2 host names/);
   t.regex(advice(true).join(), /until their ACME orders complete$/);
   t.deepEqual(certificateAdvice({ certificates: [], acmeEnabled: false }), []);
-  const locations = ['prefer', 'follow'].map((policy) =>
-    LocationStatus.fromPartial({ policy, services: [policy] }),
-  );
-  t.regex(lines(placementAdvice(locations)).join(), /empty volume if their node fails: prefer$/);
 });

@@ -107,6 +107,26 @@ for (const replicas of [1, 2]) {
   });
 }
 
+test('constraints that exclude the node of a host path need allowDestructive', async (t) => {
+  const { world, first, second } = await withTwoNodes();
+  world.cluster.ledger.untracked.add('/srv/files');
+  const on = ({ nodeId }: typeof first) => [
+    spec('db', 'db', {
+      ...{ update: stopFirst, rollback: stopFirst },
+      task: {
+        container: { mounts: [{ type: 'bind', source: '/srv/files', target: '/data' }] },
+        placement: { constraints: [`node.id==${nodeId}`] },
+      },
+    }),
+  ];
+  await world.deploy(on(first), CHECKED);
+  await t.throwsAsync(world.submit(on(second), CHECKED), {
+    message: /host path \/srv\/files stays on .*--allow-destructive/s,
+  });
+  t.like(await world.deploy(on(second), ALLOWED), { state: 'deployed' });
+  t.like(world.ready('db'), [second]);
+});
+
 test('services that already share one copy can form a placement group', async (t) => {
   const { world, first } = await withTwoNodes();
   await world.deploy([writer('db', first), writer('web', first)], CHECKED);

@@ -67,6 +67,24 @@ const placed = (constraint: string, count = 1) => ({
 });
 const AUTOSCALED_TO_FOUR = { 'x-autoscale': { min: 0, max: 4, cpu: '70%' } };
 const GROUPED = { deploy: { labels: { 'shoal.place-group': 'db' } } };
+const PREFER = { labels: { 'shoal.place-volume': 'prefer' } };
+const SEVERAL_COPIES: Facts = {
+  volumeCopies: ['h1', 'h2'].map((node) => ({
+    service: 'shop_db',
+    volume: 'shop_a',
+    nodeId: node,
+    nodeName: node,
+  })),
+};
+const EXCLUDED_PATH: Facts = {
+  volumeCopies: [
+    { service: 'shop_db', volume: '/srv/a', nodeId: 'h1', nodeName: 'h1', isExcluded: true },
+  ],
+};
+const reserving = (count: number) => ({
+  deploy: { replicas: count, resources: { reservations: { cpus: '1' } } },
+});
+const TWO_CPUS: Facts = { capacities: [{ nanoCpus: 2e9, memoryBytes: 2 ** 30 }] };
 const GLOBAL = { deploy: { mode: 'global' } };
 const subpath = (path: string) => ({
   type: 'volume',
@@ -106,6 +124,30 @@ type Case = readonly [
 ];
 
 const DESTRUCTIVE: readonly Case[] = [
+  [
+    'one copy instead of several',
+    db(['a:/data'], replicas(2)),
+    db(['one:/data'], replicas(2)),
+    ['copy-replaced'],
+    /its replicas run on one node .* another on h2, and the copies are not merged/,
+    SEVERAL_COPIES,
+  ],
+  [
+    'a constraint that excludes the node of a host path',
+    db(['/srv/a:/data']),
+    db(['/srv/a:/data'], placed('node.hostname==h2')),
+    ['host-path-left'],
+    /host path \/srv\/a stays on h1/,
+    EXCLUDED_PATH,
+  ],
+  [
+    'a renamed service that cannot run beside its host path',
+    db(['/srv/a:/data']),
+    { pg: { volumes: ['/srv/a:/data'], ...placed('node.hostname==h2') } },
+    ['host-path-left'],
+    /shop_pg loses its data/,
+    EXCLUDED_PATH,
+  ],
   [
     'a volume of several replicas that leaves a VOLUME of the next image',
     db(['spread:/data'], replicas(3)),
@@ -169,7 +211,7 @@ const DESTRUCTIVE: readonly Case[] = [
     'one volume for all slots',
     db(['slots:/data'], replicas(2)),
     db(['first:/data'], replicas(2)),
-    ['data-replaced', 'separate-copies'],
+    ['data-replaced'],
     /replaces volume data-2/,
   ],
   [
@@ -245,22 +287,22 @@ const SURPRISING: readonly Case[] = [
   ['a pruned service', { ...DATA, ...web({}) }, web({}), ['data-left'], /shop_a/],
   [
     'a renamed service whose replicas have their own copies',
-    db(['a:/data'], replicas(2)),
-    { pg: { volumes: ['a:/data'], ...replicas(2) } },
+    db(['spread:/data'], replicas(2)),
+    { pg: { volumes: ['spread:/data'], ...replicas(2) } },
     ['copies-left'],
     /shop_db is removed. Each node has its own copy of volume shop_a/,
   ],
   [
     'a pruned service whose volume remains with the replicas of another',
-    { ...DATA, ...web({ volumes: ['a:/data'], ...replicas(2) }) },
-    web({ volumes: ['a:/data'], ...replicas(2) }),
+    { ...DATA, ...web({ volumes: ['spread:/data'], ...replicas(2) }) },
+    web({ volumes: ['spread:/data'], ...replicas(2) }),
     ['copies-left'],
   ],
   [
     'another image and more writers for data that is carried over',
     DATA,
     db(['b:/data'], { image: 'db:2', ...replicas(2) }),
-    ['second-writer', 'image-with-data', 'separate-copies'],
+    ['image-with-data'],
     /the data in volume shop_b/,
     { keepsData: true },
   ],
@@ -298,20 +340,20 @@ const SURPRISING: readonly Case[] = [
     "a volume instead of the replicas' anonymous ones",
     db(['/data'], replicas(2)),
     db(['a:/data'], replicas(2)),
-    ['path-covered', 'separate-copies'],
+    ['path-covered'],
   ],
   ['a volume for the VOLUME of an unknown image', db([]), db(['image:/data']), ['path-covered']],
   ['other options of a volume', DATA, db(['remote:/data']), ['driver-ignored']],
   [
-    'a constraint for a host path',
-    db(['/srv/a:/data']),
-    db(['/srv/a:/data'], placed('node.hostname==h2')),
+    'a constraint for a host path that does not tie its task',
+    db(['/srv/a:/data'], { deploy: PREFER }),
+    db(['/srv/a:/data'], { deploy: { ...PREFER, ...placed('node.hostname==h2').deploy } }),
     ['data-stays-behind'],
   ],
   [
     'a constraint for the copies of several nodes',
-    db(['a:/data'], replicas(2)),
-    db(['a:/data'], placed('node.role==worker', 2)),
+    db(['spread:/data'], replicas(2)),
+    db(['spread:/data'], placed('node.role==worker', 2)),
     ['data-stays-behind'],
   ],
   [
@@ -323,10 +365,33 @@ const SURPRISING: readonly Case[] = [
   ],
   [
     'fewer replicas with a copy on each node',
+    db(['spread:/data'], replicas(3)),
+    db(['spread:/data']),
+    ['fewer-replicas'],
+    /own copy of volume shop_a/,
+  ],
+  [
+    'fewer replicas with one copy',
+    db(['a:/data'], replicas(3)),
+    DATA,
+    ['fewer-replicas'],
+    /1 replica$/,
+  ],
+  [
+    'fewer replicas that were deployed with several copies',
     db(['a:/data'], replicas(3)),
     DATA,
     ['fewer-replicas'],
     /own copy of volume shop_a/,
+    SEVERAL_COPIES,
+  ],
+  [
+    'a renamed service that was deployed with several copies',
+    db(['a:/data'], replicas(2)),
+    { pg: { volumes: ['a:/data'], ...replicas(2) } },
+    ['copies-left'],
+    undefined,
+    SEVERAL_COPIES,
   ],
   [
     'fewer slots',
@@ -344,61 +409,34 @@ const SURPRISING: readonly Case[] = [
     /shop_a/,
   ],
   [
-    'a renamed service with a second replica',
-    db(['/srv/a:/data']),
-    { store: { volumes: ['/srv/a:/data'], ...replicas(2) } },
-    ['copies-left', 'second-writer'],
-    /several tasks of shop_store write to host path \/srv\/a/,
-  ],
-  [
-    'a second replica with data',
+    'a second replica that must run on another node',
     DATA,
-    db(['a:/data'], replicas(3)),
-    ['second-writer', 'separate-copies'],
-    /shop_a/,
+    db(['a:/data'], { deploy: { replicas: 2, placement: { max_replicas_per_node: 1 } } }),
+    ['empty-replicas'],
+    /without the data in volume shop_a.*shoal.place-copies=one/,
   ],
+  ['a global mode with data', DATA, db(['a:/data'], GLOBAL), ['empty-replicas']],
   [
-    'a new service with replicas and a volume',
+    'replicas with one copy and a port in host mode',
     {},
-    db(['a:/data'], replicas(2)),
-    ['separate-copies'],
-    /"x-copies: one" to the volume.*"x-copies: per-node"/,
+    db(['a:/data'], { ...replicas(2), ports: [{ target: 80, published: 80, mode: 'host' }] }),
+    ['replicas-cannot-fit'],
+    /volume shop_a, where only one of them can publish/,
   ],
   [
-    'a volume that is added to an autoscaled service',
-    db([], AUTOSCALED_TO_FOUR),
-    db(['a:/data'], AUTOSCALED_TO_FOUR),
-    ['path-covered', 'separate-copies'],
+    'replicas with one copy and anti-affinity',
+    DATA,
+    db(['a:/data'], { deploy: { replicas: 2, labels: { 'shoal.place-apart': 'db' } } }),
+    ['replicas-cannot-fit'],
   ],
   [
-    'a new database with replicas',
-    {},
-    db(['a:/data'], { ...replicas(2), image: 'postgres:17' }),
-    ['separate-copies'],
-    /run one replica/,
+    'one more replica than the node of the copy can hold',
+    db(['a:/data'], reserving(2)),
+    db(['a:/data'], reserving(3)),
+    ['replicas-cannot-fit'],
+    /capacity/,
+    TWO_CPUS,
   ],
-  [
-    'a new database whose replicas share one copy',
-    {},
-    db(['one:/data'], { ...replicas(2), image: 'postgres:17' }),
-    ['second-writer'],
-    /corrupt/,
-  ],
-  [
-    'a renamed database whose replicas share one copy',
-    db(['a:/data'], { image: 'postgres:17' }),
-    { store: { volumes: ['one:/data'], ...replicas(2), image: 'postgres:17' } },
-    ['second-writer'],
-    /corrupt/,
-  ],
-  [
-    'one copy instead of several',
-    db(['a:/data'], replicas(2)),
-    db(['one:/data'], replicas(2)),
-    ['copies-given-up'],
-    /not merged/,
-  ],
-  ['a global mode with data', DATA, db(['a:/data'], GLOBAL), ['second-writer']],
   [
     'a second service with the data',
     DATA,
@@ -496,8 +534,37 @@ const ORDINARY: readonly Case[] = [
   ['a second replica with its own copy on purpose', DATA, db(['spread:/data'], replicas(2)), []],
   [
     'a third replica with its own copy',
+    db(['spread:/data'], replicas(2)),
+    db(['spread:/data'], replicas(3)),
+    [],
+  ],
+  ['a second replica with data', DATA, db(['a:/data'], replicas(2)), []],
+  [
+    'replicas whose reservations fit a node',
+    DATA,
+    db(['a:/data'], reserving(2)),
+    [],
+    undefined,
+    TWO_CPUS,
+  ],
+  [
+    'a renamed service with a second replica',
+    db(['/srv/a:/data']),
+    { store: { volumes: ['/srv/a:/data'], ...replicas(2) } },
+    [],
+  ],
+  [
+    'x-copies: one for replicas that have one copy with data',
     db(['a:/data'], replicas(2)),
-    db(['a:/data'], replicas(3)),
+    db(['one:/data'], replicas(2)),
+    [],
+    undefined,
+    { volumeCopies: SEVERAL_COPIES.volumeCopies?.slice(0, 1) ?? [] },
+  ],
+  [
+    'a constraint that allows the node of a host path',
+    db(['/srv/a:/data']),
+    db(['/srv/a:/data'], placed('node.hostname==h1')),
     [],
   ],
   [
@@ -858,11 +925,12 @@ test('a placement group whose members have separate copies of a volume is destru
 test('a new placement group endangers the copy of each writer that keeps the volume', (t) => {
   const both = ['shop_db', 'shop_web'];
   t.deepEqual(losersOf(APART, TOGETHER), both);
-  const scaled = {
+  const scaled = (volume: string) => ({
     ...TOGETHER,
-    ...web({ volumes: ['a:/x'], deploy: { ...GROUPED.deploy, replicas: 2 } }),
-  };
-  t.deepEqual(losersOf(scaled, TOGETHER), both, 'the label has no effect on two replicas');
+    ...web({ volumes: [`${volume}:/x`], deploy: { ...GROUPED.deploy, replicas: 2 } }),
+  });
+  t.deepEqual(losersOf(APART, scaled('a')), both, 'replicas with one copy are members');
+  t.deepEqual(losersOf(scaled('spread'), TOGETHER), both, 'those with separate copies are not');
   t.deepEqual(losersOf(APART, { pg: TOGETHER.db, web: TOGETHER.web }), both, 'a renamed service');
   t.deepEqual(losersOf({ ...DATA, ...web({ volumes: ['a:/x:ro'] }) }, TOGETHER), ['shop_db']);
   const replaced = { ...TOGETHER, ...db(['b:/data', 'a:/old'], GROUPED) };
@@ -879,6 +947,21 @@ test('a placement group with one copy, without data or without new members is or
     const findings = planChanges(transitionOf(before, TOGETHER), facts);
     t.deepEqual([...new Set(findings.map(classOf))], ['ordinary']);
   }
+});
+
+test('the plan names the one node of replicas once', (t) => {
+  const isNamed = (before: Services, after: Services, facts?: Facts) =>
+    /All replicas of shop_db run on the node that has .*x-copies: per-node/.test(
+      textOf(before, after, facts),
+    );
+  const two = (...volumes: string[]) => db(volumes, replicas(2));
+  t.true(isNamed(DATA, two('a:/data')));
+  t.true(isNamed({}, db(['a:/data:ro'], AUTOSCALED_TO_FOUR)));
+  t.true(isNamed(two(), two('/srv/a:/data')));
+  t.false(isNamed(two(), two('/srv/a:/data'), { remotePaths: ['/srv/a'] }));
+  t.false(isNamed(two('a:/data'), db(['a:/data'], replicas(3))));
+  for (const mount of ['spread:/data', 'slots:/data', 'nfs:/data', 'a:/var/log', '/srv/a:/data:ro'])
+    t.false(isNamed({}, two(mount)), mount);
 });
 
 test('renamed services that already share a volume are no second writers', (t) => {

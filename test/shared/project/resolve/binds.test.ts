@@ -34,6 +34,10 @@ type Cluster = Readonly<{
   copies?: readonly BindCopyJson[];
   live?: readonly ServiceSpecJson[];
   down?: string;
+  /** The nodes on which the present host paths are empty, on a file server, or recorded by the managers. */
+  empty?: readonly string[];
+  fileServer?: readonly string[];
+  homes?: readonly string[];
   replicated?: readonly string[];
   usesHosts?: boolean;
   /** Whether the caller is an operator whose scope includes the volumes. */
@@ -66,6 +70,8 @@ function project(t: ExecutionContext, script = '') {
     const loaded = (await readProject([join(directory, 'compose.yaml')], [])).load(meaningOf);
     const get = async (path: string) => {
       if (path === '/volumes') return { Volumes: [{ Name: 'shared' }] };
+      if (path.startsWith('/cluster/volume-locations?volume=%2F'))
+        return (cluster.homes ?? []).map((NodeID) => ({ NodeID }));
       if (path.startsWith('/cluster/volume-locations'))
         return path.endsWith('=app_two') ? [{}] : [];
       if (path === '/nodes')
@@ -77,6 +83,8 @@ function project(t: ExecutionContext, script = '') {
         Sources: Object.fromEntries(
           asked.map((it) => [it, sources[it.replace(directory, '.')]?.[index] ?? 'missing']),
         ),
+        EmptyPaths: cluster.empty?.includes(ID) ? asked : [],
+        FileServerPaths: cluster.fileServer?.includes(ID) ? asked : [],
         ...(ID === cluster.down && { Sources: {}, Problem: 'it is down', Down: true }),
       }));
       return {
@@ -112,6 +120,7 @@ function project(t: ExecutionContext, script = '') {
       ].map(short),
       constraints: stack.services.map(({ TaskTemplate }) => TaskTemplate.Placement?.Constraints),
       groups: stack.services.map(({ Labels }) => Labels?.['shoal.place-group']),
+      copyModes: stack.services.map(({ Labels }) => Labels?.['shoal.place-copies']),
       mounts: stack.services.flatMap(({ TaskTemplate }) =>
         (TaskTemplate.ContainerSpec?.Mounts ?? []).map(
           ({ Source, Target, ReadOnly, VolumeOptions }) =>
@@ -125,6 +134,7 @@ function project(t: ExecutionContext, script = '') {
   return { resolve, shell };
 }
 
+const SPREAD = { replicas: 2, placement: { max_replicas_per_node: 1 } };
 const mounting = (...volumes: unknown[]) => ({ web: { volumes } });
 
 async function pathsIn(shipment: { package?: { value: Uint8Array } } | undefined) {
@@ -310,7 +320,7 @@ test('create_host_path creates a path outside of the project on the node, with a
   const bind = { type: 'bind', source: '/srv/x', target: '/x', bind: { create_host_path: true } };
   const { mounts, notes } = await project(t).resolve(mounting(bind));
   t.deepEqual(mounts, ['/srv/x /x']);
-  t.regex(notes.join(), /its data does not follow the task/);
+  t.regex(notes.join(), /first task, which then cannot move/);
 });
 
 test('a volume stays a volume when the path appears, also after the stack was removed', async (t) => {
@@ -407,7 +417,9 @@ test('a new service starts on the node that already has its volume', async (t) =
   ]);
   t.deepEqual((await resolve(mounting(...volumes), { sources, live })).adoptions, []);
 
-  const scaled = await resolve({ web: { volumes: ['one:/o'], scale: 2 } }, { sources });
+  const shared = await resolve({ web: { volumes: ['one:/o'], scale: 2 } }, { sources });
+  t.deepEqual([shared.adoptions, shared.notes], [adoptions, []]);
+  const scaled = await resolve({ web: { volumes: ['one:/o'], deploy: SPREAD } }, { sources });
   t.deepEqual(scaled.adoptions, []);
   t.regex(scaled.notes.join(), /exists on n2, and a task on another node starts with an empty/);
 });
@@ -426,7 +438,7 @@ test('an existing volume is unplaced unless its node is recorded or adopted', as
   t.deepEqual(await unplaced({}, true), ['app_one', 'ext']);
   const cache = { deploy: { labels: { 'shoal.place-volume': 'ignore' } } };
   for (const isScoped of [false, true]) {
-    t.deepEqual(await unplaced({ scale: 2 }, isScoped), ['app_one']);
+    t.deepEqual(await unplaced({ deploy: SPREAD }, isScoped), ['app_one']);
     t.deepEqual(await unplaced(cache, isScoped), []);
   }
 });
@@ -589,7 +601,8 @@ test('a node that is down holds up only the binds outside of the project', async
 
 test('replicas have no copy of their own of a replicated bind', async (t) => {
   const { resolve } = project(t);
-  const services = { a: { volumes: ['./data:/data', 'one:/one'], deploy: { replicas: 2 } } };
+  const a = { volumes: ['./data:/data', 'one:/one'], deploy: SPREAD };
+  const services = { a, b: a };
   const { notes } = await resolve(services, { replicated: [DATA] });
   t.regex(notes.join(), /own copy of volume app_one, because/);
   t.deepEqual((await resolve(services, { replicated: [DATA, 'app_one'] })).notes, []);
@@ -631,7 +644,7 @@ test('a group is transitive, and has the constraints and reservations of all mem
 
 for (const [deploy, reason] of [
   [{ mode: 'global' }, 'app_b can have tasks on several nodes'],
-  [{ replicas: 2 }, 'app_b can have tasks on several nodes'],
+  [SPREAD, 'app_b can have tasks on several nodes'],
   [{ placement: { constraints: ['node.hostname==n2'] } }, 'no node satisfies the constraints'],
 ] as const) {
   test(`services get no group with ${JSON.stringify(deploy)}`, async (t) => {
@@ -650,6 +663,95 @@ for (const [deploy, reason] of [
     );
   });
 }
+
+const WRITTEN = { [DATA]: ['written'] } as const;
+const pair = (mount: string, scale = 2) => ({
+  a: { volumes: [mount] },
+  b: { volumes: [mount], scale },
+});
+
+// biome-ignore format: a table
+for (const [mount, isGrouped, copies, cluster] of [
+  ['one:/media', true],
+  ['one:/media:ro', true],
+  ['one:/run/app', true],
+  ['one:/var/log/app', false],
+  ['./missing:/data', true, 'one'],
+  ['./blank:/data', true, 'one'],
+  ['./missing:/app/logs', false],
+  ['./data:/app', false],
+  ['/srv/a:/data', true, undefined, { sources: { '/srv/a': ['present', 'present'] } }],
+  ['/mnt/nas:/data', false, undefined, { sources: { '/mnt/nas': ['present', 'present'] }, fileServer: NODES }],
+] as const) {
+  test(`replicas that share ${mount} ${isGrouped ? 'join the group' : 'are spread'}`, async (t) => {
+    const { resolve } = project(t, 'mkdir data blank; echo 1 >data/a; touch blank/.keep');
+    const first = await resolve(pair(mount), cluster);
+    t.deepEqual(first.groups, isGrouped ? ['a', 'a'] : [undefined, undefined]);
+    t.deepEqual([first.copyModes, first.notes], [[undefined, copies], []]);
+    const second = await resolve(pair(mount), { ...cluster, live: first.live });
+    t.deepEqual(second.live, first.live);
+    t.deepEqual((await resolve(pair(mount, 1), cluster)).groups, ['a', 'a']);
+  });
+}
+
+test('more replicas end a group only if its bind is known to be unwritten, and not silently', async (t) => {
+  const { resolve } = project(t, 'mkdir data; echo 1 >data/a');
+  const { live } = await resolve(pair('./data:/app', 1));
+  for (const cluster of [{ sources: WRITTEN }, { down: 'n3' }, { usesHosts: false }])
+    t.deepEqual((await resolve(pair('./data:/app'), { ...cluster, live })).groups, ['a', 'a']);
+  const { groups, summary } = await resolve(pair('./data:/app'), { live });
+  t.deepEqual(groups, [undefined, undefined]);
+  t.regex(summary.join(), /app_a, app_b leave their placement group/);
+});
+
+/** Returns specs without the labels that join replicas, as 0.7.0 has deployed them. */
+const apart = (specs: readonly ServiceSpecJson[]) =>
+  specs.map((spec) => {
+    const { 'shoal.place-group': _, 'shoal.place-copies': __, ...Labels } = spec.Labels ?? {};
+    return { ...spec, Labels };
+  });
+
+test('services that were deployed with separate copies keep them, until the file joins them', async (t) => {
+  const { resolve } = project(t, 'mkdir src; echo 1 >src/a');
+  const [src, media] = ['./src:/app', 'one:/media'];
+  const indirect = {
+    a: { volumes: [media, src] },
+    b: { volumes: [media] },
+    c: { volumes: [src], scale: 2 },
+  };
+  for (const services of [pair(media), pair('./data:/data'), indirect]) {
+    const live = apart((await resolve(services)).live);
+    const kept = await resolve(services, { live });
+    t.deepEqual(kept.live, live);
+    t.regex(kept.notes.join(), /own copy of .*x-copies: one/);
+  }
+  const live = apart((await resolve(pair(media))).live);
+  const deploy = { labels: { 'shoal.place-copies': 'one' } };
+  for (const services of [
+    pair(media, 1),
+    { ...pair(media), c: { volumes: [media] } },
+    { ...pair(media), b: { volumes: [media], scale: 2, deploy } },
+  ])
+    t.is((await resolve(services, { live })).groups[1], 'a');
+});
+
+test('a host path gets the nodes that have its files or its record', async (t) => {
+  const { resolve } = project(t);
+  const services = mounting('/srv/a:/data');
+  const sources = { '/srv/a': ['present', 'present'] } as const;
+  const nodesOf = async (cluster: Cluster) =>
+    (await resolve(services, { sources, ...cluster })).constraints[0]?.join().split('==')[1];
+  t.is(await nodesOf({ empty: NODES }), 'n1|n2');
+  t.is(await nodesOf({ empty: ['n1'] }), 'n2');
+  t.is(await nodesOf({ empty: ['n1'], homes: ['n1'] }), 'n2');
+  t.is(await nodesOf({ empty: NODES, homes: ['n3'], down: 'n3' }), 'n1|n2|n3');
+  const { live } = await resolve(services, { sources: { '/srv/a': ['present'] } });
+  t.is(await nodesOf({ live, homes: ['n1'] }), 'n1');
+  t.is(await nodesOf({ live, fileServer: NODES }), 'n1|n2');
+  const gone = { live, homes: ['n1'], sources: { '/srv/a': ['missing', 'present'] } } as const;
+  t.is(await nodesOf(gone), 'n2', 'the directory was moved');
+  t.is(await nodesOf({ ...gone, empty: ['n2'] }), 'n1|n2');
+});
 
 const proxy = { volumes: ['/var/run/docker.sock:/var/run/docker.sock:ro'] };
 const sources = { '/var/run/docker.sock': ['present', 'present', 'present'] } as const;
@@ -672,21 +774,23 @@ test('x-single-node makes the stack one group with the constraints of all servic
   const { groups, constraints } = await resolve(services, { sources, singleNode: true });
   t.deepEqual(groups, Array(3).fill('single-node'));
   t.deepEqual(constraints, Array(3).fill(['node.hostname!=n1']));
-  const apart = { ...services, db: constrained('node.hostname==n1') };
-  await t.throwsAsync(resolve(apart, { sources, singleNode: true }), {
+  const divided = { ...services, db: constrained('node.hostname==n1') };
+  await t.throwsAsync(resolve(divided, { sources, singleNode: true }), {
     message: /^x-single-node: no node satisfies the constraints/,
   });
 });
 
 test('x-single-node must name a suitable node for services with several tasks', async (t) => {
   const { resolve } = project(t);
+  await t.throwsAsync(resolve({ web: { deploy: SPREAD } }, { singleNode: true }), {
+    message: /app_web can have tasks on several nodes.*host name of a node/,
+  });
   const services = { web: { scale: 2 }, db: constrained('node.hostname!=n1') };
   t.deepEqual((await resolve(services, { singleNode: 'n2' })).constraints, [
     ['node.hostname==n2'],
     ['node.hostname!=n1', 'node.hostname==n2'],
   ]);
   for (const [singleNode, message] of [
-    [true, /app_web can have several tasks.*host name of a node/],
     ['n1', /n1 does not satisfy the constraints .* of app_db/],
     ['n4', /exactly one node, not "n4"/],
   ] as const)

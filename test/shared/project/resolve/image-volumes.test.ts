@@ -13,10 +13,6 @@ import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
 import { mountsOf } from '../../../../shared/project/resolve/bind-records.ts';
 import { ImageLookups } from '../../../../shared/project/resolve/image-lookups.ts';
 import { ImageVolumes } from '../../../../shared/project/resolve/image-volumes.ts';
-import {
-  updatingVolumePolicy,
-  withVolumePolicy,
-} from '../../../../shared/project/steps/volume-policy.ts';
 
 type Options = Readonly<{
   live?: ServiceSpecJson | undefined;
@@ -70,22 +66,11 @@ test("an image's VOLUME gets a volume, also below a named one, unless the file m
   t.deepEqual((await resolve({ tmpfs: TARGET })).sources, [undefined]);
 });
 
-test("a service with an image's volume equals its Compose file, and keeps the policy prefer", async (t) => {
+test("a service with an image's volume equals its Compose file", async (t) => {
   const { spec } = await resolve({ tmpfs: '/run:exec' });
   const read = readStack(writeStack([spec], 'app', String), 'app', ALL_COMPOSE).services;
   t.deepEqual(read.map(mountsOf), [mountsOf(spec)]);
-  t.is(withVolumePolicy(spec), spec);
   t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
-});
-
-test('a deployed service gets the policy follow with its first named volume', async (t) => {
-  const named = (await resolve({ volumes: [`rows:${TARGET}`] })).spec;
-  const policyAfter = (live: ServiceSpecJson) =>
-    updatingVolumePolicy(named, live).Labels?.['shoal.place-volume'];
-  const { spec } = await resolve({});
-  t.is(policyAfter(spec), 'follow');
-  t.is(policyAfter(named), undefined, 'it already had a volume');
-  t.is(policyAfter({ ...spec, Labels: {} }), undefined, 'it has an older meaning');
 });
 
 test('services with several tasks get a warning, unless they already have the volume', async (t) => {

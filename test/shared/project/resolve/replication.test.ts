@@ -116,7 +116,7 @@ for (const [why, text, responses] of [
   ['external', file('', '{external: true}')],
   ['driver', file('', '{driver_opts: {type: nfs}}')],
   ['availability-group', file('x-availability-group: kv')],
-  ['several-tasks', file('deploy: {replicas: 2}')],
+  ['several-tasks', file('deploy: {replicas: 2}', '{x-copies: per-node}')],
   ['pinned', file('deploy: {placement: {constraints: [node.hostname==h1]}}')],
   ['read-only', file().replace('/data]', '/data:ro]')],
   ['host-path', file().replace('[data:', '[/srv/db:')],
