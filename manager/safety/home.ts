@@ -160,11 +160,11 @@ function dataText(name: string): string {
 function failsOver(view: LocationView, set: VolumeSet, location: VolumeLocation): boolean {
   const { nodeId, move, isArriving } = location;
   const node = view.get('node', nodeId);
-  const isExpected =
-    move !== undefined || isArriving || node?.spec?.keepVolumes === true || isCordoned(node);
+  const isPlanned = node?.spec?.keepVolumes === true || isCordoned(node);
   const permission = permissionFor('lostData', {
     policy: set.policy,
-    isExpectedBack: node !== undefined && isExpected,
+    isExpectedBack: isPlanned,
+    isMoving: node !== undefined && (move !== undefined || isArriving),
     isUnwritten: isUnwritten(view, location),
     isScratch: isScratch(view, location),
   });

@@ -64,8 +64,10 @@ type Situations = Readonly<{
   /** The node with the recorded data of the volume is down or was removed. */
   lostData: Readonly<{
     policy: 'prefer' | 'follow' | 'require';
-    /** Whether the node is still in the cluster, and a move or a planned absence of the node is unfinished. */
+    /** Whether the node is still in the cluster, and its absence is planned. */
     isExpectedBack: boolean;
+    /** Whether the node is still in the cluster, and a move from it or to it is unfinished. */
+    isMoving: boolean;
     /** Whether the node's last report shows that no task has written to the volume. */
     isUnwritten: boolean;
     /** Whether the volume is for temporary files, caches, logs or packages. */
@@ -131,12 +133,15 @@ const PERMISSIONS: { readonly [S in Situation]: readonly Row<S>[] } = {
     { name: 'held', applies: (it) => it.isHeld === true },
   ],
   lostData: [
-    { name: 'prefer', applies: (it) => !it.isExpectedBack && it.policy === 'prefer' },
     {
-      name: 'no-data',
-      applies: (it) =>
-        !it.isExpectedBack && it.policy === 'follow' && (it.isUnwritten || it.isScratch),
+      name: 'prefer',
+      applies: (it) => it.policy === 'prefer' && !it.isExpectedBack && !it.isMoving,
     },
+    {
+      name: 'unwritten',
+      applies: (it) => it.policy !== 'require' && it.isUnwritten && !it.isExpectedBack,
+    },
+    { name: 'scratch', applies: (it) => it.policy !== 'require' && it.isScratch },
   ],
 };
 

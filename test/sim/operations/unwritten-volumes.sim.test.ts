@@ -112,6 +112,31 @@ test("a task waits for its image's volume, unless the user has chosen to fail ov
   t.deepEqual(chosen.notices(), [true, true]);
 });
 
+test('a task fails over from an unwritten volume that is being moved', async (t) => {
+  const { world, steps, home, report, failsOver } = await start([BIND]);
+  await report(true);
+  world.firstPassMs = 60_000;
+  await steps.drain(home);
+  await steps.untilMove(MovePhase.COPYING);
+  t.true(await failsOver());
+});
+
+test('a task fails over without an alert if its node is lost before the first start, except for a database', async (t) => {
+  const targets = { 'web:1': '/data', 'postgres:17': '/var/lib/postgresql/data' };
+  for (const [image, target] of Object.entries(targets)) {
+    const world = await startWorkers();
+    const steps = new Steps(world);
+    world.behaviorOf = () => ({ pullMs: 500, readyMs: 50, stopMs: 50 });
+    const mounts = [{ type: 'volume', source: IMAGE_SOURCE, target }];
+    await steps.create('service', serviceSpec('web', image, { task: { container: { mounts } } }));
+    await world.until('a node', () => steps.tasks('web').some(({ nodeId }) => nodeId !== ''));
+    world.host(steps.tasks('web')[0]?.nodeId ?? '').die();
+    await world.run(10_000);
+    t.is(steps.nodesOf('web').length, image === 'web:1' ? 1 : 0, image);
+    t.false([...world.store.all('alert')].some(({ kind }) => kind === 'data-left-behind'));
+  }
+});
+
 test('a reboot moves an unwritten volume, also if its task writes while it stops', async (t) => {
   const { world, steps, home, host, record, report } = await start([BIND]);
   world.ledger.untracked.clear();

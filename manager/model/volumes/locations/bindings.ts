@@ -39,7 +39,8 @@ export function copyOf(
   if (copies.length === 0 || (own && copies.length === 1)) return own;
   if (data.sharing === 'once-written') {
     // An operator's choice stays until a task has started with it.
-    if (own && (!isUnwritten(view, own) || own.start !== CopyStart.KEEP)) return own;
+    const isChosen = own?.start === CopyStart.ADOPT || own?.start === CopyStart.EMPTY;
+    if (own && (isChosen || own.isArriving || !isUnwritten(view, own))) return own;
     return (
       firstCopy(
         view,
@@ -135,10 +136,12 @@ export function isSpread(view: LocationView, service: Service): boolean {
     !isUnwritten(view, copy);
   return slotData(service, spec?.task, 1).some(
     ({ name, sharing, isOfSlot, isScratch }) =>
-      sharing === 'one' &&
+      sharing !== 'separate' &&
       !isOfSlot &&
       !isScratch &&
-      currentCopies(view, name).filter(isUsed).length > 1,
+      currentCopies(view, name).filter(
+        (copy) => isUsed(copy) && (sharing === 'one' || isWritten(view, copy)),
+      ).length > 1,
   );
 }
 

@@ -1,6 +1,12 @@
 // Reads the records of copies from the store.
-import type { Node, Service, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  type Node,
+  type Service,
+  type VolumeLocation,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { databaseOf } from '../../../../shared/model/service/database-of.ts';
 import {
   awaitsNode,
   boundServices,
@@ -8,6 +14,10 @@ import {
   isLeftCopy,
   leftCopiesAmong,
 } from '../../../../shared/model/volume/copy-records.ts';
+import {
+  isAnonymousVolumeName,
+  isBindVolumeName,
+} from '../../../../shared/model/volume/derived-volumes.ts';
 import { isWrittenOn, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
 import type { ReadView } from '../../../store/types.ts';
 
@@ -54,9 +64,32 @@ export function servicesOf(view: View, copy: VolumeLocation): Service[] {
   return boundServices(copy).flatMap((name) => view.byName('service', name) ?? []);
 }
 
-/** Reports whether the last report of a copy's node shows that no task has written to it. */
-export function isUnwritten(view: View, { nodeId, volume, copyId }: VolumeLocation): boolean {
-  return unwrittenOn(view.get('node', nodeId), volume, copyId) !== undefined;
+/** Reports whether no task has written to a copy, according to the last report of its node. */
+export function isUnwritten(view: View, copy: VolumeLocation): boolean {
+  const { nodeId, volume, copyId } = copy;
+  return (
+    unwrittenOn(view.get('node', nodeId), volume, copyId) !== undefined || isUnused(view, copy)
+  );
+}
+
+/**
+ * Reports whether a copy binds only once it is written, and its node has reported neither the start of a task nor data.
+ * The node may not have created the volume yet, so that it cannot list the volume as unwritten.
+ */
+export function isUnused(view: View, copy: VolumeLocation): boolean {
+  const { nodeId, volume, start, isArriving } = copy;
+  if (start !== CopyStart.REUSE || isArriving) return false;
+  const node = view.get('node', nodeId);
+  if (node === undefined || !(isBindVolumeName(volume) || isAnonymousVolumeName(volume)))
+    return false;
+  const held = node.description?.contents?.storage.find(({ name }) => name === volume);
+  const isDatabase = ({ spec }: Service) =>
+    spec?.task?.container && databaseOf(spec.task.container);
+  return (
+    !isWrittenOn(node, volume) &&
+    held?.content !== 'data' &&
+    !servicesOf(view, copy).some(isDatabase)
+  );
 }
 
 /** Reports whether a node has reported a write to its copy of a shipped bind or of an image's volume. */

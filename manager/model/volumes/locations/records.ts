@@ -11,7 +11,7 @@ import { isBoundTo, isCurrentCopy } from '../../../../shared/model/volume/copy-r
 import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
-import { byId, isUnwritten, type LocationView } from './copies.ts';
+import { byId, isUnused, isUnwritten, type LocationView } from './copies.ts';
 import { type CopyEvent, stateAfter } from './transitions.ts';
 
 /** The maximum number of abandoned copies whose last backup is kept, for each current copy. */
@@ -210,7 +210,8 @@ export class CopyDraft {
       ...(ending === 'move' && { movedTo: next.nodeName }),
     };
     const id = `former:${volume}:${nodeId}`;
-    const fields = { id, volume, nodeId, nodeName, copyId, succession };
+    const unused = isUnused(this.#view, previous) && { start: previous.start };
+    const fields = { id, volume, nodeId, nodeName, copyId, succession, ...unused };
     this.apply(VolumeLocation.fromPartial(fields), ending);
     const former = this.get(id);
     const isLost = isDown(this.#view.get('node', nodeId)) && !isUnwritten(this.#view, previous);

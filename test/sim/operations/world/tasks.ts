@@ -14,6 +14,8 @@ type Runner = {
   state: TaskState;
   healthy: boolean;
   err: string;
+  /** Whether the container was created. */
+  isPrepared?: true;
   isStopping: boolean;
   timers: Timer[];
 };
@@ -67,9 +69,7 @@ export class Tasks {
       const stored = task.status?.state ?? TaskState.NEW;
       if (state < stored || (state === stored && healthy === task.status?.healthy)) continue;
       const container =
-        state >= TaskState.READY && state !== TaskState.REJECTED
-          ? { containerId: task.id }
-          : undefined;
+        runner.isPrepared && state !== TaskState.REJECTED ? { containerId: task.id } : undefined;
       // Like the agent, the model keeps a task's reports in order after a step of the clock.
       const atMs = Math.max(clock.now(), state === stored ? (task.status?.atMs ?? 0) : 0);
       const { keptFiles } = this.#world.behaviorOf(task);
@@ -114,7 +114,8 @@ export class Tasks {
         );
       else if (!host.pull(image))
         this.#exit(runner, TaskState.REJECTED, `No such image: ${image} (connection refused)`);
-      else if (this.#hasVolumes(runner)) runner.state = TaskState.READY;
+      else if (this.#hasVolumes(runner))
+        Object.assign(runner, { state: TaskState.READY, isPrepared: true });
     });
   }
 
