@@ -7,7 +7,7 @@ import { replicasOf, withReplicas } from '../../../../shared/model/service/repli
 import { isOpenPhase } from '../../../../shared/model/volume/replacement.ts';
 import { STATE_CHANGES } from '../../../inventory/state-changes.ts';
 import { STACK } from '../client.ts';
-import { dataAlertRule } from '../oracle/data-alerts.ts';
+import { DataAlerts } from '../oracle/data-alerts.ts';
 import { isDrained } from '../oracle/facts.ts';
 import { recordRule } from '../oracle/records.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
@@ -34,10 +34,8 @@ export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
   const session = new Session(world, drawProject(random));
   session.writeChance = random.pick(WRITE_CHANCES);
   journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
-  world.observers.push(
-    recordRule(world),
-    dataAlertRule(world, (service) => service.endsWith(`_${PROXY}`)),
-  );
+  world.observers.push(recordRule(world));
+  const alerts = new DataAlerts(world, (service) => service.endsWith(`_${PROXY}`));
   return await outcomeOf(world, async () => {
     world.outside.queueLength = 1;
     await session.create('network', { name: EXTERNAL_NETWORK, driver: 'overlay' });
@@ -55,6 +53,7 @@ export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
     }
     world.hasFaults = false;
     await settle(session);
+    await alerts.checkRemaining();
   });
 }
 

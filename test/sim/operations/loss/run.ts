@@ -3,7 +3,7 @@
 import { SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Client, STACK } from '../client.ts';
-import { dataAlertRule } from '../oracle/data-alerts.ts';
+import { DataAlerts } from '../oracle/data-alerts.ts';
 import { recordRule } from '../oracle/records.ts';
 import { type Outcome, outcomeOf } from '../outcome.ts';
 import type { Code } from '../world/environment.ts';
@@ -50,10 +50,8 @@ export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
   });
   const { random, journal, store, clock } = world;
   const programs = new Programs(world);
-  world.observers.push(
-    recordRule(world),
-    dataAlertRule(world, (service) => programs.isStateless(service)),
-  );
+  world.observers.push(recordRule(world));
+  const alerts = new DataAlerts(world, (service) => programs.isStateless(service));
   return await outcomeOf(world, async () => {
     const keys = [...'abcde'].slice(0, random.between(1, 5));
     const isOfDocker = random.chance(0.3);
@@ -92,6 +90,7 @@ export async function runLossSeed(seed: number, code?: Code): Promise<Outcome> {
     for (const host of world.hosts) host.repair();
     await world.run(RETURN_MS);
     await programs.slots.checkVisible();
+    await alerts.checkRemaining();
   });
 }
 

@@ -4,73 +4,132 @@ import type { Observer } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import { storageNames } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
+import { isRebooting } from './facts.ts';
 
 const PLACE = /(?:volume|host path) ([^\s,]+),? (?:which )?is on (n\d+)/;
+const SEPARATE = /separate copies of (?:volume|host path) (\S+) .*?on (n\d+(?:, n\d+)+)/;
 const OUTDATED = /mounts outdated data/;
+/** A problem that has lost its cause stays until the tasks run, and then only counts them. */
+const LASTING = /^\d+ of \d+ replicas? /;
 /** Matches the commands that a remedy offers as the way back to data. */
-const RETURN = /"shoal volume use (\S+) (n\d+)" to return/g;
-/** The managers need this long to learn that a node has returned. */
+const RETURN = /"shoal volume use (\S+) (n\d+)[^"]*" to return/g;
+/** The managers need this long to learn that a node has returned, and to check its copies. */
 const RETURN_MS = 5_000;
+const CHECKED_MS = 60_000;
+const KINDS = ['data-left-behind', 'data-unavailable', 'copies-separate'];
 
-/** `isStateless` reports whether a service has nothing that it must wait for. */
-export function dataAlertRule(world: World, isStateless: (service: string) => boolean): Observer {
-  return {
-    committed({ changes }) {
-      for (const { table, action, object, previous } of changes) {
-        if (table !== 'alert' || action === 'remove') continue;
-        const { kind, subjectName, message, details } = object;
-        if (kind !== 'data-left-behind' && kind !== 'data-unavailable') continue;
-        if (message === previous?.message && details?.remedy === previous.details?.remedy) continue;
-        world.journal.count(kind);
-        const flaw = isStateless(subjectName) ? 'the service has no data' : flawOf(world, object);
-        if (flaw !== undefined)
-          world.fail('alerts', `${kind} of ${subjectName} is false, because ${flaw}: ${message}`);
-      }
-    },
+export class DataAlerts implements Observer {
+  readonly #world: World;
+  readonly #isStateless: (service: string) => boolean;
+  /** Each node with the names that its tasks were to mount. */
+  readonly #assigned = new Set<string>();
+
+  /** `isStateless` reports whether a service has nothing that it must wait for. */
+  constructor(world: World, isStateless: (service: string) => boolean) {
+    this.#world = world;
+    this.#isStateless = isStateless;
+    world.observers.push(this);
+  }
+
+  readonly committed: NonNullable<Observer['committed']> = ({ changes }) => {
+    for (const { table, action, object, previous } of changes) {
+      if (table === 'task' && object.nodeId !== '' && !previous?.nodeId)
+        for (const name of storageNames(object)) this.#assigned.add(`${object.nodeId} ${name}`);
+      if (table !== 'alert' || action === 'remove' || !KINDS.includes(object.kind)) continue;
+      const { kind, message, details } = object;
+      if (previous !== undefined && LASTING.test(message)) continue;
+      if (message === previous?.message && details?.remedy === previous.details?.remedy) continue;
+      this.#world.journal.count(kind);
+      for (const text of this.#falseClaims([object])) this.#world.fail('alerts', text);
+    }
   };
-}
 
-function flawOf(world: World, alert: Alert): string | undefined {
-  const { kind, message, details } = alert;
-  const isOutdated = OUTDATED.test(message);
-  for (const [, name = '', nodeId = ''] of details?.remedy.matchAll(RETURN) ?? [])
-    if (!isOutdated && !world.host(nodeId).disk.volumes.get(name)?.lastWrite)
-      return `its remedy offers the empty copy on ${nodeId}`;
-  if (isOutdated) return undefined;
-  const [, name, nodeId] = PLACE.exec(message) ?? [];
-  if (name === undefined || nodeId === undefined) return 'it names no copy';
-  const check = kind === 'data-left-behind' ? leftFlaw : unavailableFlaw;
-  return check(world, alert, name, world.host(nodeId));
-}
+  /** Waits until the problems that remain are true. All hosts must be up. */
+  async checkRemaining(): Promise<void> {
+    const world = this.#world;
+    const remaining = () =>
+      this.#falseClaims([...world.store.all('alert')].filter(({ kind }) => kind === KINDS[0]));
+    await world.reaches(() => remaining().length === 0, CHECKED_MS, 1_000);
+    for (const text of remaining()) world.fail('alerts', `${text}, and does not end`);
+  }
 
-function leftFlaw(world: World, { subjectId }: Alert, name: string, holder: Host) {
-  const { store, hosts, lineage } = world;
-  const { lastWrite = 0, movedTo = '' } = holder.disk.volumes.get(name) ?? {};
-  if (lastWrite === 0) return `${holder.id} has no data`;
-  if (movedTo !== '') return 'the data has moved';
-  const assigned = [...store.tasksOfService(subjectId)].map(({ nodeId }) => nodeId);
-  const isLacking = hosts
-    .filter(({ id, disk }) => assigned.includes(id) || disk.volumes.has(name))
-    .some(({ disk }) => !lineage.includes(disk.volumes.get(name), lastWrite));
-  return isLacking ? undefined : 'every copy has that data';
-}
+  #falseClaims(alerts: readonly Alert[]): string[] {
+    return alerts.flatMap((alert) => {
+      const flaw = this.#flawOf(alert);
+      const { kind, subjectName, message } = alert;
+      return flaw ? `${kind} of ${subjectName} is false, because ${flaw}: ${message}` : [];
+    });
+  }
 
-function unavailableFlaw(world: World, _alert: Alert, name: string, holder: Host) {
-  const { store, nowMs } = world;
-  const { id, isConnected, changedAtMs, disk } = holder;
-  if (isConnected && nowMs - changedAtMs > RETURN_MS && store.get('node', id)) return `${id} is up`;
-  // The managers cannot know whether a task that a lost node has received has started.
-  const wasAssigned = () =>
-    world.journal
-      .commits()
-      .flatMap(({ changes }) => changes)
-      .some(
-        ({ table, object }) =>
-          table === 'task' && object.nodeId === id && storageNames(object).includes(name),
-      );
-  const isStaged = [...disk.staged.keys()].some((key) => key.startsWith(`${name}/`));
-  const copy = disk.volumes.get(name);
-  if (isStaged || copy?.movedTo === '') return undefined;
-  if (copy !== undefined) return 'the data has moved';
-  return wasAssigned() ? undefined : `${id} has never had a copy`;
+  #flawOf(alert: Alert): string | undefined {
+    const world = this.#world;
+    const { kind, message, subjectName, details } = alert;
+    if (OUTDATED.test(message)) return undefined;
+    if (kind === 'copies-separate') return this.#separateFlaw(message);
+    const [, name, nodeId] = PLACE.exec(message) ?? [];
+    if (name === undefined || nodeId === undefined) return 'it names no copy';
+    const holder = world.host(nodeId);
+    if (this.#isStateless(subjectName) && !this.#isAwaited(holder, name))
+      return 'the service has no data';
+    if (kind === 'data-unavailable') return this.#unavailableFlaw(name, holder);
+    for (const [, offered = '', id = ''] of details?.remedy.matchAll(RETURN) ?? [])
+      if (!this.#canHaveData(world.host(id), offered))
+        return `its remedy offers the empty copy on ${id}`;
+    return this.#leftFlaw(alert, name, holder);
+  }
+
+  #leftFlaw({ subjectId }: Alert, name: string, holder: Host): string | undefined {
+    const { store, hosts, lineage } = this.#world;
+    if (!this.#canHaveData(holder, name)) return `${holder.id} has no data`;
+    const { lastWrite = 0, movedTo = '' } = holder.disk.volumes.get(name) ?? {};
+    if (movedTo !== '') return 'the data has moved';
+    const assigned = [...store.tasksOfService(subjectId)].map(({ nodeId }) => nodeId);
+    const isLacking = hosts
+      .filter(({ id, disk }) => assigned.includes(id) || disk.volumes.has(name))
+      .some(({ disk }) => !lineage.includes(disk.volumes.get(name), lastWrite));
+    return isLacking || lastWrite === 0 ? undefined : 'every copy has that data';
+  }
+
+  #unavailableFlaw(name: string, holder: Host): string | undefined {
+    const { id, disk } = holder;
+    if (!this.#isLost(holder)) return `${id} is up`;
+    const copy = disk.volumes.get(name);
+    const isStaged = [...disk.staged.keys()].some((key) => key.startsWith(`${name}/`));
+    // The managers cannot know whether a task that a lost node has received has started.
+    const wasAssigned = copy === undefined && this.#assigned.has(`${id} ${name}`);
+    return isStaged || wasAssigned || copy?.movedTo === ''
+      ? undefined
+      : `${id} has no current copy`;
+  }
+
+  #separateFlaw(message: string): string | undefined {
+    const [, name = '', list = ''] = SEPARATE.exec(message) ?? [];
+    if (list === '') return 'it names no copy';
+    const hosts = list.split(', ').map((id) => this.#world.host(id));
+    const has = ({ id, disk }: Host) =>
+      disk.volumes.has(name) || this.#assigned.has(`${id} ${name}`);
+    const isArriving = ({ disk }: Host) =>
+      [...disk.staged.keys()].some((key) => key.startsWith(name));
+    return hosts.every((one) => has(one) || isArriving(one)) ? undefined : 'a node has no copy';
+  }
+
+  /**
+   * Reports whether a copy has writes. A named volume or a host path counts as data while its node is lost, because the node
+   * does not report the first write to those in time.
+   */
+  #canHaveData(holder: Host, name: string): boolean {
+    const { disk } = holder;
+    return !!disk.volumes.get(name)?.lastWrite || (!disk.isChecked(name) && this.#isLost(holder));
+  }
+
+  /** A task waits for an unwritten volume whose node reboots, or keeps its volumes during a drain. */
+  #isAwaited({ id, disk }: Host, name: string): boolean {
+    const node = this.#world.store.get('node', id);
+    return disk.isUnwritten(name) && (isRebooting(node) || node?.spec?.keepVolumes === true);
+  }
+
+  #isLost({ id, isConnected, changedAtMs }: Host): boolean {
+    const { store, nowMs } = this.#world;
+    return !isConnected || nowMs - changedAtMs <= RETURN_MS || !store.get('node', id);
+  }
 }

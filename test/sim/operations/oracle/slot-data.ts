@@ -9,9 +9,11 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   PLACE_COPIES_LABEL,
+  PLACE_GROUP_LABEL,
   PLACE_VOLUME_LABEL,
   STACK_MEANING_LABEL,
 } from '../../../../shared/labels/names.ts';
+import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
@@ -30,7 +32,7 @@ type History = {
   nodeId: string;
   /** When the managers could know of the first write. */
   knownAtMs: number;
-  /** True if the policy `prefer` or `x-copies: one` lets tasks continue without the history. A problem must then list it. */
+  /** True if tasks can continue without the history, for example with the policy `prefer`. A problem must then list it. */
   isReleased: boolean;
   /** True if `shoal volume use` has chosen another copy, and no later task has continued the history. */
   isGivenUp: boolean;
@@ -231,7 +233,10 @@ export class SlotData {
   #newHistory({ id: nodeId, disk }: Machine, name: string): History {
     const createdAtMs = this.#world.nowMs;
     const knownAtMs = disk.isChecked(name) ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
-    const flags = { isReleased: false, isGivenUp: false };
+    // Replicas that write to a bind at once can be joined before their nodes have reported that.
+    const rivals = isBindVolumeName(name) ? this.#historiesOf(name) : [];
+    for (const rival of rivals) rival.isReleased = true;
+    const flags = { isReleased: rivals.length > 0, isGivenUp: false };
     const history = { name, createdAtMs, lastWrite: 0, nodeId, knownAtMs, ...flags };
     this.#histories.add(history);
     return history;
@@ -263,12 +268,12 @@ export class SlotData {
     return slot;
   }
 
-  /** Reports whether a service that mounts a name has the problem `data-left-behind`. */
+  /** Reports whether a service that mounts a name has a problem that names a copy which tasks do not see. */
   #isReported(name: string): boolean {
     const { store } = this.#world;
     return [...store.all('alert')].some(
       ({ kind, subjectId }) =>
-        kind === 'data-left-behind' &&
+        (kind === 'data-left-behind' || (kind === 'copies-separate' && isBindVolumeName(name))) &&
         [...store.tasksOfService(subjectId)].some((task) => storageNames(task).includes(name)),
     );
   }
@@ -298,9 +303,25 @@ export class SlotData {
       const isSeparate =
         hasSeparateCopies(spec) ||
         hasSeparateCopies(spec && { ...spec, labels: task.serviceLabels, task: task.spec });
-      if (!isKnown && !isSeparate) addsCopy.add(name);
+      if (this.#cannotShare(task, name)) this.#spread.add(name);
+      else if (!isKnown && !isSeparate) addsCopy.add(name);
     }
     this.#assignments.set(task.id, { atMs: nowMs, addsCopy });
+  }
+
+  /** Reports whether the constraints or the policy of a task keep it from the copy that another service uses. */
+  #cannotShare({ serviceId, serviceLabels, spec }: Task, name: string): boolean {
+    const { store } = this.#world;
+    const constraints = parseConstraints(spec?.placement?.constraints ?? []);
+    const isPreferred = serviceLabels[PLACE_VOLUME_LABEL] === 'prefer';
+    if (constraints.length === 0 && !isPreferred) return false;
+    if (isPreferred && PLACE_GROUP_LABEL in serviceLabels) return false;
+    return [...store.all('task')].some((other) => {
+      const node = store.get('node', other.nodeId);
+      if (!node || other.serviceId === serviceId || !storageNames(other).includes(name))
+        return false;
+      return isPreferred || !meetsConstraints(constraints, node);
+    });
   }
 
   #noteReport({ id, description }: Node): void {
