@@ -17,7 +17,8 @@ import { SimulatedCluster } from '../../support/leader.ts';
 import { database, mounting, replicas, type Spec } from './support.ts';
 
 const REJECTS = { end: { state: TaskState.REJECTED, afterMs: 0 } };
-const WITH_BIND = mounting('bind', '/srv/db');
+/** The members of a clustered database, which can start on another node because they copy the data from each other. */
+const WITH_BIND = { ...mounting('bind', '/srv/db'), labels: { 'shoal.place-volume': 'prefer' } };
 const PUBLISHED: Spec = {
   ...replicas(1),
   task: { container: { image: 'web:1' } },

@@ -63,9 +63,10 @@ test('after updates and failures, tasks return to the node that has their volume
   await cluster.stopLeading();
 });
 
-test('a task waits for the lost host of its volume only if the service requests it', async (t) => {
+test('a task waits for the lost host of its volume unless the service has chosen to fail over', async (t) => {
   for (const [rule, expected] of [
-    [undefined, 1],
+    ['prefer', 1],
+    [undefined, 0],
     ['require', 0],
   ] as const) {
     const { cluster, id, where } = await withDatabase(1, rule);
@@ -81,13 +82,13 @@ test('a task waits for the lost host of its volume only if the service requests 
       t.regex(task.status?.err ?? '', /volume data is on \S+, which is down: wait for the node/);
     await cluster.up(nodeId);
     await cluster.run(5000);
-    if (rule === 'require') t.deepEqual(where(), before);
+    if (rule !== 'prefer') t.deepEqual(where(), before);
     await cluster.stopLeading();
   }
 });
 
-test('replicas with a volume on each node leave a drained node, and remote volumes do not pin tasks', async (t) => {
-  const { cluster, id, where } = await withDatabase(2);
+test('replicas with the policy prefer leave their copy on a drained node, and remote volumes do not pin tasks', async (t) => {
+  const { cluster, id, where } = await withDatabase(2, 'prefer');
   const before = where();
   const nodeId = cluster.serving(id)[0]?.nodeId ?? '';
   cluster.behaviour = () => ({ stopMs: 3000 });
