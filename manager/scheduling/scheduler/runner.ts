@@ -22,7 +22,7 @@ import { StoreOccupancy } from './occupancy.ts';
 import { inPlacementOrder } from './order.ts';
 import { type Decision, type Group, Planner } from './plan.ts';
 import { type Expected, preempt, type Victim, victimsOfOverbooking } from './preempt.ts';
-import { Queue, type WaitingGroup } from './queue.ts';
+import { Queue, queueKey, type WaitingGroup } from './queue.ts';
 import type { Refusal } from './refusal.ts';
 import { Reservations } from './reservations.ts';
 import { settledTasksOf } from './room.ts';
@@ -138,6 +138,9 @@ class Scheduler implements LoopBody, AccountSource {
       if (change.table !== 'task') continue;
       this.#vacancies.apply(change, this.#deps.store, this.#deps.clock.monotonicMs());
       if (change.action !== 'remove' && isPending(change.object)) {
+        // The conversion of a volume changes the mounts of a pending task.
+        if (change.previous && queueKey(change.previous) !== queueKey(change.object))
+          this.#queue.delete(change.previous);
         this.#queue.put(change.object);
         dirty = true;
       } else if (change.previous !== undefined && isPending(change.previous)) {
