@@ -14,6 +14,8 @@ type Service = Readonly<{
     | undefined;
 }>;
 
+const SLOT = '{{.Task.Slot}}';
+
 /**
  * Returns the name of the volume that a slot mounts. Returns undefined if the name depends on the node or on the task's id,
  * because no later task would mount it.
@@ -24,14 +26,18 @@ export function expandedName(
   slot: number,
 ): string | undefined {
   if (!source.includes('{{')) return source;
+  // The agents number the slots of a job from 0.
+  const index = String(spec?.mode?.$case === 'replicatedJob' ? slot - 1 : slot);
+  // The volumes of images have only this template, and the leader expands their names in every round.
+  const prefix = source.endsWith(SLOT) ? source.slice(0, -SLOT.length) : source;
+  if (!prefix.includes('{')) return prefix + index;
   const data = new Fields({
     Service: new Fields({
       ID: id,
       Name: spec?.name ?? '',
       Labels: new Map(Object.entries(spec?.labels ?? {})),
     }),
-    // The agents number the slots of a job from 0.
-    Task: new Fields({ Slot: String(spec?.mode?.$case === 'replicatedJob' ? slot - 1 : slot) }),
+    Task: new Fields({ Slot: index }),
   });
   try {
     return expand(source, data);
