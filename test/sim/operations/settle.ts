@@ -5,11 +5,11 @@ import { isUpdating } from '../../../manager/model/services/service-policy.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isInProgress, isOpen } from '../../../shared/maintenance/plan.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
-import { awaitsNode } from '../../../shared/model/volume/copy-records.ts';
+import { awaitsNode, isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
 import { STACK } from './client.ts';
 import { type Operator, type Started, URGENT } from './operator.ts';
 import { BLOCK_LABEL } from './oracle/blockers.ts';
-import { isCurrentVolume, isDrained, isLive, isUp } from './oracle/facts.ts';
+import { isDrained, isLive, isUp } from './oracle/facts.ts';
 import { listedProblems } from './oracle/problems.ts';
 import { restoreVolume } from './recovery.ts';
 import { POLICY_LABEL, RETIRED_LABEL } from './stack-file.ts';
@@ -136,7 +136,7 @@ class Repairs {
           })),
         ];
     }
-    for (const { volume, nodeId } of store.sorted('location', isCurrentVolume)) {
+    for (const { volume, nodeId } of store.sorted('location', isCurrentCopy)) {
       if (nodeId === '' || store.get('node', nodeId) !== undefined) continue;
       const target = members.find(
         ({ id, isConnected }) => isConnected && !isDrained(store.get('node', id)),

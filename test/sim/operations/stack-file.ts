@@ -2,6 +2,7 @@ import type { ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { SeededRandom } from '../random.ts';
 import { GROUP_LABEL } from './oracle/facts.ts';
 import { CANARY, HEALTH_CHECK, type SpecOptions, stackSpec } from './specs.ts';
+import { FILE_SERVER } from './world/disk.ts';
 
 export const TEAM = 'a';
 /** A node with this label does not meet the constraint that some services have. */
@@ -90,6 +91,7 @@ export class StackFile {
   /** True if a service has data that cannot leave its node, so that a drain can leave it without a replica. */
   get hasFixedData(): boolean {
     return (
+      this.stores.db.storage === 'bind' ||
       Object.values(this.stores).some(({ layout }) => layout === 'global') ||
       Object.values(this.#settings).some(({ labels }) => labels?.[POLICY_LABEL] === 'require')
     );
@@ -113,9 +115,11 @@ export class StackFile {
   #storeSpecs(key: keyof StackFile['stores'], name: string, replicas: number): ServiceSpec[] {
     const { layout, storage } = this.stores[key];
     const dataOf = (volume: string, path = '') => [
-      { volume: `db-${key}${volume}`, bind: `/srv/${key}${path}`, cluster: `csi:${SHARED_VOLUME}` }[
-        storage
-      ],
+      {
+        volume: `db-${key}${volume}`,
+        bind: `${key === 'db' ? '/srv' : FILE_SERVER}/${key}${path}`,
+        cluster: `csi:${SHARED_VOLUME}`,
+      }[storage],
     ];
     if (layout === 'replicated')
       return [this.#spec(key, name, { replicas, data: dataOf('-{{.Task.Slot}}') })];

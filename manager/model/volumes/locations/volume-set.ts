@@ -96,11 +96,14 @@ export function tyingCopies(view: LocationView, task: Task): VolumeLocation[] {
 
 /** Reports whether one copy ties all replicas of a service to its node, so that they can only stop together. */
 export function hasCommonCopy(view: LocationView, service: Service): boolean {
-  const [first, ...others] = [...view.tasksOfService(service.id)].filter(
-    (task) => isActive(task) && task.nodeId !== '',
+  const tasks = [...view.tasksOfService(service.id)].filter(
+    ({ desiredState }) => desiredState !== TaskState.REMOVE,
   );
+  const first = tasks.find((task) => isActive(task) && task.nodeId !== '');
+  // A slot whose task waits or has failed counts too, because it can have another copy.
+  const slots = [...new Set(tasks.map(dataSlotOf))];
   const isCommon = (copy: VolumeLocation) =>
-    others.every((task) => boundCopy(view, service, dataSlotOf(task), copy.volume) === copy);
+    slots.every((slot) => slotOf(view, service, slot).copies.includes(copy));
   return first !== undefined && tyingCopies(view, first).some(isCommon);
 }
 

@@ -18,7 +18,7 @@ import {
 import type { SeededRandom } from '../../random.ts';
 import { on } from '../scripts/story.ts';
 import { type SpecOptions, serviceSpec } from '../specs.ts';
-import { FILE_SERVER } from '../world/world.ts';
+import { FILE_SERVER } from '../world/disk.ts';
 
 /** The node of the pinned databases. */
 export const PATH_NODE = 'n3';

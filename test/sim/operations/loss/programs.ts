@@ -16,11 +16,12 @@ import { parseContentsQuery } from '../../../../shared/volumes/contents-request.
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { contentsResponse } from '../../../support/server-loss.ts';
 import { SlotData } from '../oracle/slot-data.ts';
+import { FILE_SERVER } from '../world/disk.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import type { Content } from '../world/lineage.ts';
 import { expanded } from '../world/tasks.ts';
-import { FILE_SERVER, type World } from '../world/world.ts';
+import type { World } from '../world/world.ts';
 import { SCRATCH_TARGETS } from './specs.ts';
 
 const REPORT_MS = 3_000;

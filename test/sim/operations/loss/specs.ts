@@ -16,7 +16,7 @@ import {
 import type { SeededRandom } from '../../random.ts';
 import { STACK } from '../client.ts';
 import { ROUTED_HOST, serviceSpec, stackSpec } from '../specs.ts';
-import { FILE_SERVER } from '../world/world.ts';
+import { FILE_SERVER } from '../world/disk.ts';
 
 export const GIB = 2 ** 30;
 /** A volume with this prefix is converted to a replicated one after the deployment. */

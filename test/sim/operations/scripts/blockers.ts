@@ -6,6 +6,7 @@ import { BLOCK_LABEL } from '../oracle/blockers.ts';
 import { movesEntering } from '../oracle/facts.ts';
 import { loseAndRecover } from '../recovery.ts';
 import { serviceSpec, stackSpec, withContainer } from '../specs.ts';
+import { FILE_SERVER } from '../world/disk.ts';
 import { FOLLOW, on, type Steps, type Story } from './story.ts';
 
 const BLOCKED = { labels: { [BLOCK_LABEL]: 'busy' } };
@@ -123,7 +124,7 @@ export const BLOCKER_STORIES = {
       );
     },
   'a task with a bind is drained during a migration': async (steps) => {
-    const id = await startStack(steps, '/srv/db');
+    const id = await startStack(steps, `${FILE_SERVER}/db`);
     await migrate(steps);
     await steps.drain(id, 0);
     await steps.world.until('the drain', () =>

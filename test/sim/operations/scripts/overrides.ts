@@ -1,6 +1,7 @@
 // The limits of the availability rule: what counts as data, and how far `--allow-downtime` reaches.
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { restarted, serviceSpec, stackSpec } from '../specs.ts';
+import { FILE_SERVER } from '../world/disk.ts';
 import { CSI_DRIVER } from '../world/storage.ts';
 import { FOLLOW, type Steps, type Story } from './story.ts';
 
@@ -48,7 +49,11 @@ export const OVERRIDE_STORIES = {
   },
   'both nodes of a service with a bind stop meeting its constraint': async (steps) => {
     const task = { placement: { constraints: ['node.labels.retired!=true'] } };
-    const spec = serviceSpec('files', 'files:1', { replicas: 2, data: ['/srv/files'], task });
+    const spec = serviceSpec('files', 'files:1', {
+      replicas: 2,
+      data: [`${FILE_SERVER}/files`],
+      task,
+    });
     const nodeIds = await steps.start(spec);
     for (const id of nodeIds) await steps.updateNode(id, { labels: { retired: 'true' } });
     await steps.world.until(
@@ -58,7 +63,7 @@ export const OVERRIDE_STORIES = {
   },
   'a node stops meeting a constraint while it prepares for a reboot': async (steps) => {
     const task = { placement: { constraints: ['node.labels.retired!=true'] } };
-    const spec = serviceSpec('files', 'files:1', { data: ['/srv/files'], task });
+    const spec = serviceSpec('files', 'files:1', { data: [`${FILE_SERVER}/files`], task });
     const id = await steps.startOne(spec);
     await steps.reboot(id, 5_000);
     await steps.untilPhase(id, 'moving');

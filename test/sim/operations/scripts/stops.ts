@@ -2,10 +2,13 @@
 import { OverlayReach, ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ClaimState } from '../../../../shared/gen/shoal/v1/storage.ts';
 import { restarted, serviceSpec, stackSpec, withContainer } from '../specs.ts';
+import { FILE_SERVER } from '../world/disk.ts';
 import { CSI_DRIVER } from '../world/storage.ts';
 import { FOLLOW, on, type Steps, type Story } from './story.ts';
 
-const files = () => serviceSpec('files', 'files:1', { replicas: 2, data: ['/srv/files'] });
+/** A host path on a file server is data, but does not keep a task on its node. */
+const FILES = `${FILE_SERVER}/files`;
+const files = () => serviceSpec('files', 'files:1', { replicas: 2, data: [FILES] });
 
 function setRegistry({ world }: Steps, canPull: boolean): void {
   for (const host of world.hosts) host.canPull = canPull;
@@ -160,7 +163,8 @@ export const STOP_STORIES = {
   'a second deployment allows downtime for an update that waits for a lost node': (steps) =>
     updateSurvivors(steps, 'data-{{.Task.Slot}}', { isRepeated: true }),
   'a node with a volume of the policy prefer does not return from its reboot': async (steps) => {
-    const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
+    const labels = { 'shoal.place-volume': 'prefer' };
+    const id = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'], labels }));
     await loseInReboot(steps, id);
     await steps.update('db', restarted);
     await steps.world.run(70_000);
@@ -247,7 +251,7 @@ async function endDrainDuringHandover(steps: Steps, hasNewLeader: boolean): Prom
   const { world } = steps;
   const spec = serviceSpec('files', 'files:1', {
     replicas: 2,
-    data: ['/srv/files'],
+    data: [FILES],
     order: 'start-first',
   });
   const [id = ''] = await steps.start(spec);

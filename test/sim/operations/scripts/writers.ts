@@ -36,7 +36,8 @@ async function updateAndRollBack(steps: Steps, options: SpecOptions): Promise<vo
 /** Moves a volume with the policy `prefer`, and kills its source during the first pass. */
 async function loseSource(steps: Steps, afterLoss?: () => Promise<unknown>): Promise<void> {
   const { world } = steps;
-  const source = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'] }));
+  const labels = { 'shoal.place-volume': 'prefer' };
+  const source = await steps.startOne(serviceSpec('db', 'db:1', { data: ['data'], labels }));
   await steps.changeLocation('move', 'data', steps.idleNode);
   await steps.untilMove(MovePhase.COPYING);
   world.host(source).die();

@@ -4,6 +4,9 @@ import {
   isBindVolumeName,
 } from '../../../../shared/model/volume/derived-volumes.ts';
 
+/** Every host mounts a file server here. */
+export const FILE_SERVER = '/mnt/nfs';
+
 /** `lastWrite` identifies the newest write that the copy contains. It is 0 for an empty copy. */
 type Copy = { id: string; lastWrite: number; movedTo: string };
 

@@ -12,7 +12,7 @@ import { sameValue } from '../../../../shared/model/equal.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { writesOf } from './contents.ts';
-import { Disk } from './disk.ts';
+import { Disk, FILE_SERVER } from './disk.ts';
 import type { Environment } from './environment.ts';
 import { rootDigest } from './outside.ts';
 import { storageOf } from './storage.ts';
@@ -87,6 +87,7 @@ export class Host implements MaintainedHost {
       features: [...FEATURES],
       networkFeatures: ['encrypted'],
       storage: storageOf(id),
+      fileServers: { paths: [FILE_SERVER] },
     });
   }
 

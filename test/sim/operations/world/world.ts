@@ -55,14 +55,13 @@ export type WorldOptions = Readonly<{
   latencyMs?: number;
   heartbeatMs?: number;
   taskHistoryLimit?: number;
-  /** With this, every host reports its storage within a heartbeat, and mounts a file server at `FILE_SERVER`. */
+  /** With this, every host reports its storage within a heartbeat. */
   reportsStorage?: boolean;
 }>;
 
 /** A violated rule ends a wait, so that the journal ends with its cause. */
 export class Violation extends Error {}
 
-export const FILE_SERVER = '/mnt/nfs';
 const ELECTION_MS = 800;
 const CHECK_MS = 100;
 
@@ -376,7 +375,6 @@ export class World implements Environment {
     if (this.#reportsStorage) {
       host.reportsContents = true;
       host.disk.checksWrites = true;
-      host.description.fileServers = { paths: [FILE_SERVER], localPaths: [] };
     }
     this.hosts.push(host);
     if (host.isManager) this.managers.push(host);
