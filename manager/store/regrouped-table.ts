@@ -1,6 +1,6 @@
 import { ShoalError } from '../../shared/errors.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
-import { slotsOf, sortedValues } from '../../shared/migrations/objects.ts';
+import { slotOf, slotsOf, sortedValues } from '../../shared/migrations/objects.ts';
 import type { AnyRegrouping, StoredObjects } from '../../shared/migrations/types.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { Dependents } from './dependents.ts';
@@ -99,7 +99,7 @@ export class RegroupedTable {
     for (const { table, object } of changes) {
       if (table === 'service') services.add(object.id);
       if (table === 'task')
-        slots.set(object.serviceId, (slots.get(object.serviceId) ?? new Set()).add(object.slot));
+        slots.set(object.serviceId, (slots.get(object.serviceId) ?? new Set()).add(slotOf(object)));
       for (const name of this.#dependents.of(`${table}/${object.id}`)) this.#dirty.add(name);
     }
     for (const id of services) this.track(id);

@@ -83,10 +83,16 @@ export function regroupingOf(migrations: readonly Migration[]): AnyRegrouping | 
 export function slotsOf(tasks: Iterable<Task>, only?: ReadonlySet<number>): Map<number, Task[]> {
   const slots = new Map<number, Task[]>([[1, []]]);
   for (const task of tasks) {
-    if (only?.has(task.slot) === false) continue;
-    if (!slots.get(task.slot)?.push(task)) slots.set(task.slot, [task]);
+    const slot = slotOf(task);
+    if (only?.has(slot) === false) continue;
+    if (!slots.get(slot)?.push(task)) slots.set(slot, [task]);
   }
   return slots;
+}
+
+/** A task without a slot, such as a `pre_start` step, counts for the first one. */
+export function slotOf({ slot }: Task): number {
+  return slot || 1;
 }
 
 /** Returns the values of a map in the order of their keys. */

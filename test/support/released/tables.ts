@@ -144,6 +144,8 @@ export const TABLES: Readonly<Record<TableName, Evidence>> = {
         fixture.list('/cluster/volume-locations'),
         listVolumeLocations(store, ListVolumeLocationsRequest.create()).map(volumeLocationJson),
       ),
+    // The policy of a service without the label has changed.
+    computed: /\/Policy: "prefer" became "follow"/,
   },
   service: {
     since: 'faa161a',

@@ -10,6 +10,7 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { isHostPath, normalizedPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
@@ -52,6 +53,8 @@ import {
   useNoCopy,
   useRestoredCopy,
 } from './copy-choice.ts';
+
+const HOST_PATH_FORMAT = 3;
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -123,6 +126,13 @@ function changesOf(
   if (isHostPath(volume) && copies.length === 0) {
     if (isRetired) return [];
     throw precondition(`no service has written to the host path ${volume}`);
+  }
+  // The earlier formats cannot store the copy of a host path, which therefore follows from the tasks.
+  if (isHostPath(volume) && view.format < HOST_PATH_FORMAT) {
+    if (isRetired) return [];
+    throw precondition(
+      `cannot change the node of host path ${volume} before all managers are upgraded: finish the upgrade, or let the tasks start on another node with the label ${PLACE_VOLUME_LABEL}=prefer`,
+    );
   }
   const affected = [{ volume }, ...copies.flatMap((one) => setOfLocation(view, one).locations)];
   const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);
