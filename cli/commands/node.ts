@@ -98,7 +98,7 @@ const drain = command({
       change: (current) => ({ ...current.Spec, ...changes }),
     });
     const locations = await readLocations(engine, { node: ID });
-    const { drainLines, stayingLine, stopLines } = await import(
+    const { drainLines, noDestinationLine, stayingLine, stopLines } = await import(
       '../../shared/maintenance/drain-text.ts'
     );
     if (preview !== undefined) stopLines(preview).forEach(warn);
@@ -111,6 +111,7 @@ const drain = command({
     for (const location of locations) {
       if (location.PerNode && isEmpty(location.Volume)) continue;
       if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
+      else if (location.LacksDestination) warn(noDestinationLine(location));
       else if (!flags.wait)
         printLine(
           `volume ${location.Volume} moves to another node: keep ${name} running until "shoal node drain ${name} --wait" has finished`,

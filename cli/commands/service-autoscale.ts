@@ -2,7 +2,8 @@ import { serviceAutoscale } from '../autoscale/autoscale.ts';
 import { SOURCE_FLAGS } from '../autoscale/autoscale-flags.ts';
 import { oneArgument } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { printOutput, warn } from '../output/io/output.ts';
+import { inform, printOutput, warn } from '../output/io/output.ts';
+import { explainPlacement } from '../service/placement.ts';
 
 export const autoscale = command({
   name: 'autoscale',
@@ -135,5 +136,8 @@ export const autoscale = command({
   async run({ engine, flags, rest }) {
     const name = oneArgument(rest, 'a service');
     printOutput(flags, await serviceAutoscale(engine, name, flags, warn));
+    if (flags.max === undefined && flags.set === undefined && flags.file === undefined) return;
+    const { OneCopy } = await explainPlacement(engine, name);
+    if (OneCopy !== undefined) inform(OneCopy);
   },
 });

@@ -1,5 +1,6 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
+import { dataText } from '../../shared/model/volume/left-data.ts';
 import { changeLocation, readLocations } from '../../shared/project/resolve/volume-locations.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
@@ -12,20 +13,24 @@ import { findNode } from '../volume/volume-move.ts';
 export const use = command({
   name: 'use',
   about:
-    "Choose which node's copy of a local volume the services use. Their tasks restart on that node. No copy is deleted",
+    "Choose which node's copy of a local volume or a host path the services use. Their tasks restart on that node. No copy is deleted",
   takes: 'VOLUME [NODE]',
   flags: {
     empty: {
       about:
-        'Start the services with a new, empty volume. Use this flag if the node that had the volume is lost',
+        'Start the services with a new, empty volume. Use this flag if the node that had the volume is lost, or to give up a host path or a separate copy on a drained node',
     },
     from: {
       value: 'NODE',
       about:
-        'Node that the volume is on now. Needed only if different services use separate volumes with the same name',
+        'Node that the volume is on now. Needed only if services use several copies with the same name',
     },
   },
-  examples: ['shoal volume use shop_pgdata h2', 'shoal volume use shop_pgdata --empty'],
+  examples: [
+    'shoal volume use shop_pgdata h2',
+    'shoal volume use shop_pgdata --empty',
+    'shoal volume use /srv/uploads h2',
+  ],
   async run({ engine, flags, rest: [volume, name, ...more] }) {
     if (
       volume === undefined ||
@@ -34,7 +39,7 @@ export const use = command({
     ) {
       throw new UsageError('this command requires a volume, and either a node or --empty');
     }
-    const before = await readLocations(engine, {});
+    const before = await readLocations(engine, isHostPath(volume) ? { volume } : {});
     const node =
       name === undefined ? undefined : findNode(await engine.get<NodeJson[]>('/nodes'), name);
     if (node !== undefined && !isHostPath(volume)) {
@@ -49,28 +54,31 @@ export const use = command({
     const changed = await changeLocation(engine, volume, change);
     if (changed.length === 0) printLine(`services can use ${volume} again`);
     for (const { ID, Volume, NodeID, NodeName, PerNode, Services } of changed) {
-      const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
+      const data = dataText(Volume);
+      const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID);
       if (node && PerNode) {
+        const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
         const names = others.map((one) => one.NodeName).join(', ');
-        const now = `services use volume ${Volume} on ${NodeName}, and a replica moves there unless one already runs there`;
+        const now = `services use ${data} on ${NodeName}, and a replica moves there unless one already runs there`;
         printLine(names ? `${now}. The other copies remain on ${names}` : now);
         continue;
       }
-      if (!node && before.some((one) => one.ID === ID && one.PerNode)) {
-        printLine(`the replicas continue without the copy of volume ${Volume} on ${NodeName}`);
+      const isOneOfSeveral = before.some((one) => one.Volume === Volume && one.ID !== ID);
+      if (!node && old && (old.PerNode || isOneOfSeveral)) {
+        printLine(`the replicas continue without the copy of ${data} on ${old.NodeName}`);
         continue;
       }
       if (node && Services.length === 0) {
         printLine(
-          `volume ${Volume} on ${NodeName} is the current copy, but no task moves there, because no service is tied to that volume`,
+          `${data} on ${NodeName} is the current copy, but no task moves there, because no service is tied to it`,
         );
         continue;
       }
-      const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID)?.NodeName;
-      const now = node
-        ? `services use volume ${Volume} on ${NodeName}`
-        : `volume ${Volume} starts empty`;
-      printLine(old ? `${now}; the previous copy remains on ${old}` : now);
+      const empty = isHostPath(Volume)
+        ? `services use ${data} on whichever node their tasks start, with the files that it has there`
+        : `${data} starts empty`;
+      const now = node ? `services use ${data} on ${NodeName}` : empty;
+      printLine(old?.NodeName ? `${now}; the previous copy remains on ${old.NodeName}` : now);
     }
     if (node) unchosenWarnings(before, changed).forEach(warn);
   },

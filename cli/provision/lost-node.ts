@@ -1,7 +1,7 @@
 // Plans what happens to each volume of a node that is gone.
 
+import { lastBackupOf } from '../../shared/backups/last-backup.ts';
 import { type NamedBackup, nodeKeyOf, parseBackupName } from '../../shared/backups/names.ts';
-import { localSeries } from '../../shared/backups/series.ts';
 import type { NodeLossJson } from '../../shared/docker/api/maintenance.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
@@ -26,6 +26,8 @@ export type LossFacts = Readonly<{
   /** The volumes of all nodes, with their users and series. */
   rows: readonly VolumeRowJson[];
   locations: readonly VolumeLocationJson[];
+  /** The records of the node's host paths. */
+  pathLocations?: readonly VolumeLocationJson[];
   /** The cluster's backups in the target. Undefined if the target cannot be read. */
   stored: readonly NamedBackup[] | undefined;
   /** The tasks of the node, and those of availability groups. */
@@ -95,9 +97,11 @@ export function planLoss(facts: LossFacts): LossPlan {
     ...single.map(({ Name }) =>
       givenUp('copy', Name, `replicated volume ${Name} has no current copy on another node`),
     ),
-    ...writtenPaths(loss, own).map((path) =>
-      givenUp('path', path, `${path} is a writable bind mount of a task, and its files are lost`),
-    ),
+    ...writtenPaths(loss, own).map((path) => {
+      const line = `${path} is a writable bind mount of a task, and its files are lost`;
+      const record = facts.pathLocations?.find(({ Volume }) => Volume === path);
+      return { ...givenUp('path', path, line), users: record?.Waiting ? record.Services : [] };
+    }),
   ];
   const copied = copiesOn(rows, node.ID).filter((row) => !single.includes(row));
   return { data, copied: copied.map(({ Name }) => Name) };
@@ -128,11 +132,14 @@ function recordedVolume(location: VolumeLocationJson, facts: LossFacts): Planned
   if (NodeID !== node.ID || isUnwritten) return [];
   const row = rows.find(({ Name, Nodes }) => Name === name && Nodes[0]?.ID === node.ID);
   const { LastBackup = '' } = location;
-  // The series under the current name is preferred, because it omits the data that a failover has left behind.
-  const ofFormer = stored.find((one) => one.name === LastBackup && one.volume !== name);
-  const backup =
-    (row && newestOf(row, stored)) ?? newest([ofFormer, newestOnNode(FormerVolumes, facts)]);
-  const last = parseBackupName(LastBackup);
+  const last = stored.find((one) => one.name === LastBackup) ?? parseBackupName(LastBackup);
+  // Only the managers have the keys of a former name, so their last backup identifies its series.
+  const former = FormerVolumes.map((volume) => {
+    const known = last?.volume === volume ? last : undefined;
+    const nodeKeys = [nodeKeyOf(node.ID), ...(known ? [known.nodeKey] : [])];
+    return { volume, dataKey: known?.dataKey ?? '', nodeKeys };
+  });
+  const backup = lastBackupOf({ volume: name, series: row?.Backup?.Series, former }, stored);
   const lastAtMs = row?.Backup?.LastAtMs ?? (last?.volume === name ? undefined : last?.atMs);
   const namesake = newest(stored.filter(({ volume }) => [name, ...FormerVolumes].includes(volume)));
   // The restore of a volume without users would replace the volume that a service uses under that name.
@@ -262,13 +269,6 @@ export function copiesOn(rows: readonly VolumeRowJson[], nodeId: string): Volume
   return rows.filter(({ Nodes }) =>
     Nodes.some(({ ID, Role }) => ID === nodeId && (Role === 'primary' || Role === 'copy')),
   );
-}
-
-function newestOf({ Name, Backup }: VolumeRowJson, stored: readonly NamedBackup[]) {
-  const ofName = stored.filter(({ volume }) => volume === Name).sort((a, b) => a.atMs - b.atMs);
-  if (ofName[0] === undefined || Backup?.Series === undefined) return undefined;
-  const series = localSeries(ofName[0].clusterId, Name, Backup.Series, ofName);
-  return ofName.findLast((one) => series.has(one) && !series.isLeftBehind(one));
 }
 
 /** Returns the newest backup that the lost node has written under one of the names. */

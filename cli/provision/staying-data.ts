@@ -46,8 +46,13 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
     return isReplaceable(name)
       ? undefined
       : `replicated volume ${name} has one of its copies there`;
-  if (kind === 'path')
-    return `${subject} ${item.content === 'data' ? 'has' : 'can have'} files. Copy them off the server, and delete them there`;
+  if (kind === 'path') {
+    const next =
+      role === 'current'
+        ? `Copy them to another node, run "shoal volume use ${name} NODE --from ${hostname}", and delete them on ${hostname}`
+        : 'Copy them off the server, and delete them there';
+    return `${subject} ${item.content === 'data' ? 'has' : 'can have'} files. ${next}`;
+  }
   if (role === 'left')
     return `volume ${name} has data there that its services do not use, and that can be newer. To continue with that data, run "shoal node activate ${hostname}" and "shoal volume use ${name} ${hostname}". To delete it, run ${removal}`;
   if (role === 'unused') {
@@ -61,7 +66,9 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
     return `${subject} is deleted with its task. To delete it now, run ${removal}. If the task is still running, run "shoal node drain ${hostname} --wait" first`;
   const record = locations.find(({ Volume, NodeID }) => Volume === name && NodeID === nodeId);
   if (record === undefined || role !== 'current') return `${subject} does not move with a task`;
-  const other = locations.find((one) => one.Volume === name && one.PerNode && one !== record);
+  if (record.LacksDestination)
+    return `${subject} cannot move, because every other node has its own copy. To keep its files, add a node. To delete them, run "shoal node drain ${hostname}", "shoal volume use ${name} --empty --from ${hostname}" and ${removal}`;
+  const other = locations.find((one) => one.Volume === name && one !== record);
   if (record.PerNode && other !== undefined)
     return `${subject} does not move, because the replicas have a separate copy on ${other.NodeName}. To keep its files, run "shoal volume move ${name} --from ${hostname} --to NODE" with a node that has no copy, or run "shoal backup create volume ${name} ${name}.tar.gz" on ${hostname} before you delete them. To delete them, run "shoal node drain ${hostname} --wait", "shoal volume use ${name} ${other.NodeName}" and ${removal}`;
   return ['follow', 'prefer'].includes(record.Policy)

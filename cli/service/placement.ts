@@ -45,6 +45,7 @@ export function placementText(explained: ExplanationJson): string {
   const moves = Rebalancing === undefined ? '' : `\nRebalancing: ${Rebalancing}\n`;
   const canary = explained.Canary === undefined ? '' : `\nCanary: ${explained.Canary}\n`;
   const kills = explained.KilledTasks === undefined ? '' : `\nWarning: ${explained.KilledTasks}\n`;
+  const data = explained.OneCopy === undefined ? '' : `\nData: ${explained.OneCopy}\n`;
   const first = Tasks.length === 0 ? `${ServiceName} has no tasks\n` : `${tasks}${more}`;
   const failed = explained.FailedUpdate ? `\nFailed update: ${explained.FailedUpdate}\n` : '';
   const size = explained.ExpectedSize
@@ -53,7 +54,7 @@ export function placementText(explained: ExplanationJson): string {
   const overfull = Nodes.filter(({ TasksOfService }) => TasksOfService > 0)
     .flatMap(({ Hostname, Account }) => overfullText(printable(Hostname), Account) ?? [])
     .map((text) => `\nWarning: ${text}\n`);
-  return `${first}\n${size}${nodes}${overfull.join('')}${moves}${canary}${failed}${kills}`;
+  return `${first}\n${size}${nodes}${overfull.join('')}${data}${moves}${canary}${failed}${kills}`;
 }
 
 function expectedText(account: NodeAccountJson | undefined): string {

@@ -1,8 +1,14 @@
 // The rules about volumes and their data.
 
 import type { VolumeRowJson } from '../../shared/docker/api/volume-overview.ts';
-import { NodeAvailability, type Service, type Volume } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  NodeAvailability,
+  type Service,
+  type Volume,
+  type VolumeLocation,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
+import { noDestinationRemedy } from '../../shared/maintenance/drain-text.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { isDataMount } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
@@ -14,17 +20,20 @@ import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
 import { holdsNothing } from '../../shared/volumes/holds-nothing.ts';
 import { NEARLY_FULL_PERCENT } from '../../shared/volumes/row-text.ts';
-import { isDown } from '../model/nodes/node-state.ts';
+import { isDown, isLeaving } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { lastBackupsNamed } from '../model/volumes/last-backups.ts';
-import { nameOf } from '../model/volumes/locations/bindings.ts';
-import type { LocationView } from '../model/volumes/locations/copies.ts';
-import { leftCopies } from '../model/volumes/locations/copies.ts';
+import { isSpread, nameOf, replicaUsers } from '../model/volumes/locations/bindings.ts';
+import { type LocationView, leftCopies } from '../model/volumes/locations/copies.ts';
+import { lacksDestination } from '../model/volumes/locations/need.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
-import { hasStarted } from '../model/volumes/locations/volume-set.ts';
+import { copiesOfService } from '../model/volumes/locations/service-copies.ts';
+import { hasStarted, setOfLocation } from '../model/volumes/locations/volume-set.ts';
+import { fromFlag } from '../safety/home.ts';
 import { volumesOfTask } from '../safety/written-data.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
+import { volumeUse } from './data-choices.ts';
 import {
   type Evaluation,
   type Facts,
@@ -51,34 +60,52 @@ export function evaluateVolume(facts: Facts, id: string): Evaluation | undefined
     name: location.volume,
     stack: user?.spec?.labels[STACK_LABEL] ?? '',
     findings: {
-      'move-stalled': move?.problem ? { cause: moveText(view, location) } : move ? UNCHANGED : {},
+      'move-stalled': move?.problem ? moveStalled(view, location) : move ? UNCHANGED : {},
     },
   };
 }
 
-/** Detects a service that continued without the data of a local volume. */
+function moveStalled(view: ReadView, location: VolumeLocation): Finding {
+  const { volume, nodeId, nodeName } = location;
+  const isStuck =
+    isLeaving(view.get('node', nodeId)) && lacksDestination(view, setOfLocation(view, location));
+  return {
+    cause: moveText(view, location),
+    ...(isStuck && { remedy: noDestinationRemedy(volume, nodeName) }),
+  };
+}
+
+/** Detects a service that has continued without data that it had written. */
 export function dataLeftBehind(view: LocationView, service: Service): Finding {
-  for (const copy of view.byKey('location', 'service', nameOf(service))) {
-    const { volume, nodeName } = copy;
-    const oldest = leftCopies(view, copy).at(-1);
+  for (const { copy } of copiesOfService(view, service)) {
+    const oldest = leftCopies(view, copy).findLast((one) => !isEmpty(view, one));
     if (oldest === undefined) continue;
-    const use = (node: string) => `"shoal volume use ${volume} ${node}"`;
-    const keep = `run ${use(nodeName)} to keep the new data`;
+    const { volume, nodeName } = copy;
+    // For replicas with separate copies, `--from` would give up the copy that it names.
+    const isOfReplicas = replicaUsers(view, copy).length > 0 || isSpread(view, service);
+    const use = (node: string) =>
+      volumeUse(volume, node + (isOfReplicas ? '' : fromFlag(view, copy)));
+    const keep = `run ${use(nodeName)} to ${isEmpty(view, copy) ? 'continue without that data' : 'keep the new data'}`;
     const holder = view.get('node', oldest.nodeId);
     const isActive = holder?.spec?.availability === NodeAvailability.ACTIVE;
     const activate = isActive ? '' : `"shoal node activate ${oldest.nodeName}" and `;
     const back = `run ${activate}${use(oldest.nodeName)} to return to that data`;
+    const restore = isHostPath(volume) ? `restore its files on ${nodeName}` : 'restore a backup';
     const first = isDown(holder)
-      ? `start ${oldest.nodeName} and ${back}. If it is gone for good, restore a backup`
+      ? `start ${oldest.nodeName} and ${back}. If it is gone for good, ${restore}`
       : back;
     return {
       cause: leftDataCause(volume, oldest.nodeName),
       remedy: holder
         ? `${first}, or ${keep}`
-        : `${oldest.nodeName} was removed, so restore a backup, or ${keep}`,
+        : `${oldest.nodeName} was removed, so ${restore}, or ${keep}`,
     };
   }
   return {};
+}
+
+function isEmpty(view: LocationView, { nodeId, volume }: VolumeLocation): boolean {
+  return holdsNothing(view.get('node', nodeId), volume);
 }
 
 /** Detects the volumes of a service that the backup schedule neither selects nor excludes. */

@@ -1,12 +1,19 @@
 // The rule about the members of an availability group.
-import { NodeAvailability, NodeState, type Service } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  NodeAvailability,
+  NodeState,
+  type Service,
+  type VolumeLocation,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
+import { fromFlag } from '../safety/home.ts';
 import type { ReadView } from '../store/types.ts';
 import type { Facts, Finding } from './finding.ts';
 
@@ -35,14 +42,16 @@ export function groupNotSpread({ view, nowMs }: Facts, service: Service): Findin
   if (free === undefined) return { recheckAtMs };
   const location = view
     .byKey('location', 'service', nameOf(service))
-    .find(({ nodeId }) => nodeId === neighbor.nodeId);
-  const hasSeveral = location && view.countByKey('location', 'volume', location.volume) > 1;
-  const from = hasSeveral ? ` --from ${location.nodeName}` : '';
+    .filter(({ nodeId }) => nodeId === neighbor.nodeId)
+    .toSorted((a, b) => Number(isHostPath(b.volume)) - Number(isHostPath(a.volume)))[0];
+  const to = hostnameOf(view, free.id);
+  const remedyOf = (copy: VolumeLocation) =>
+    isHostPath(copy.volume)
+      ? `copy the files in ${copy.volume} to ${to}, and run "shoal volume use ${copy.volume} ${to}${fromFlag(view, copy)}"`
+      : `run "shoal volume move ${copy.volume}${fromFlag(view, copy)} --to ${to}"`;
   return {
     cause: `it shares ${hostnameOf(view, neighbor.nodeId)} with ${neighbor.name}, so the loss of that node stops several members of availability group ${group}`,
-    ...(location && {
-      remedy: `run "shoal volume move ${location.volume}${from} --to ${hostnameOf(view, free.id)}"`,
-    }),
+    ...(location && { remedy: remedyOf(location) }),
     recheckAtMs,
   };
 }

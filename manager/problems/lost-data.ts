@@ -7,47 +7,145 @@ import {
   NodeState,
   type Service,
   type Task,
+  type VolumeLocation,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { PLACE_VOLUME_LABEL } from '../../shared/labels/names.ts';
+import { isCordoned } from '../../shared/maintenance/plan.ts';
+import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
 import { isOnNode } from '../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
+import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
+import { dataText } from '../../shared/model/volume/left-data.ts';
 import { retiredText } from '../../shared/reasons/text.ts';
-import { displayName } from '../model/find.ts';
+import { displayName, nodeReference } from '../model/find.ts';
 import { isDown, meets } from '../model/nodes/node-state.ts';
 import { availabilityGroupOf, otherMembersOf } from '../model/services/availability-group.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
-import { lastBackupOf } from '../model/volumes/last-backups.ts';
-import { nameOf } from '../model/volumes/locations/bindings.ts';
-import { placedLocations } from '../model/volumes/locations/placed.ts';
-import { isActive, setOfTask, type VolumeSet } from '../model/volumes/locations/volume-set.ts';
-import { lossText, lostLocations } from '../safety/home.ts';
+import { lastScheduledBackup } from '../model/volumes/last-backups.ts';
+import { isSpread, nameOf, usersOf } from '../model/volumes/locations/bindings.ts';
+import { currentCopies } from '../model/volumes/locations/copies.ts';
+import { hostPathsOf, placedLocations } from '../model/volumes/locations/placed.ts';
+import { oneCopyLimit } from '../model/volumes/locations/service-copies.ts';
+import {
+  activeTasks,
+  isActive,
+  setOfTask,
+  type VolumeSet,
+} from '../model/volumes/locations/volume-set.ts';
+import { homeOf, lossText, lostLocations } from '../safety/home.ts';
 import { retiredMounts } from '../safety/retired-data.ts';
 import { transferOfService } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
+import { isNamedVolume, labelChoice, perNodeChoice, useCommand } from './data-choices.ts';
 import type { Facts, Finding } from './finding.ts';
 import { replaceText } from './lost-node.ts';
 
 /** A change of the node that the remedy names does not evaluate the service. */
 const RECHECK_MS = 30_000;
+const ADD_NODE = "add a node that meets the service's constraints, or change them";
 
-/** Detects a task that waits for the lost node of its local volume, or at a retired copy. */
+/** Detects a task that waits for the lost node of its data, for a host path on a drained node, or at a retired copy. */
 export function dataUnavailable(facts: Facts, service: Service, tasks: readonly Task[]): Finding {
   const { view, nowMs } = facts;
   const retired = tasks.some(isUnassigned) ? retiredFinding(view, service) : undefined;
   if (retired !== undefined) return retired;
+  const recheckAtMs = nowMs + RECHECK_MS;
+  const seen = new Set<number>();
   for (const task of tasks) {
-    const set = isActive(task) && task.nodeId === '' ? setOfTask(view, service, task) : undefined;
-    const [lost] = set ? lostLocations(view, set) : [];
-    if (set === undefined || lost === undefined) continue;
+    if (!isActive(task) || task.nodeId !== '' || seen.has(task.slot)) continue;
+    const set = setOfTask(view, service, task);
+    if (set === undefined) continue;
+    for (const member of set.members) if (member.service.id === service.id) seen.add(member.slot);
+    const [lost] = lostLocations(view, set);
+    if (lost === undefined) {
+      const drained = drainedPaths(view, set);
+      if (drained !== undefined) return { ...drained, recheckAtMs };
+      continue;
+    }
     const sinceMs = facts.active('data-unavailable', service.id)?.sinceMs ?? nowMs;
     const start = view.get('node', lost.nodeId)
       ? `${replaceText(view, lost.nodeId)}, or continue without a new server: `
       : '';
     return {
       cause: lossText(view, lost),
-      remedy: start + recoveryText(view, set, sinceMs),
-      recheckAtMs: nowMs + RECHECK_MS,
+      remedy: start + recoveryText(view, set, sinceMs) + policyAdvice(view, set, lost),
+      recheckAtMs,
     };
   }
   return {};
+}
+
+/** Returns the remedy for a task that the node of its data does not accept. */
+export function pendingDataRemedy(
+  view: ReadView,
+  service: Service,
+  task: Task,
+): string | undefined {
+  const set = setOfTask(view, service, task);
+  const home = set && homeOf(view, set);
+  const [copy] = set ? placedLocations(set) : [];
+  if (set === undefined || copy === undefined || home?.kind !== 'node' || home.move)
+    return undefined;
+  const node = view.get('node', home.nodeId);
+  if (node?.spec?.availability !== NodeAvailability.ACTIVE)
+    return `run "shoal node activate ${nodeReference(view, home.nodeId)}", because the task waits for ${dataText(copy.volume)} on that node`;
+  const hasReplica = activeTasks(set).some(
+    ({ serviceId, slot, nodeId }) =>
+      serviceId === service.id && slot !== task.slot && nodeId !== '',
+  );
+  const limit = hasReplica ? oneCopyLimit(view, service) : undefined;
+  const paths = hostPathsOf(set);
+  if (limit !== undefined || paths.length === 0) return limit;
+  return `run "shoal service explain ${nameOf(service)}" for the reason on ${copy.nodeName}, or ${pathChoices(view, set, paths)}`;
+}
+
+/** With `--keep-volumes` and during a reboot, the wait is planned. */
+function drainedPaths(view: ReadView, set: VolumeSet): Finding | undefined {
+  const paths = hostPathsOf(set).filter(({ nodeId }) => {
+    const node = view.get('node', nodeId);
+    return (
+      node?.spec?.availability === NodeAvailability.DRAIN &&
+      !node.spec.keepVolumes &&
+      !isCordoned(node)
+    );
+  });
+  const [first] = paths;
+  if (first === undefined) return undefined;
+  const names = paths.map(({ volume }) => dataText(volume)).join(' and ');
+  return {
+    cause: `${names} ${paths.length === 1 ? 'is' : 'are'} on ${first.nodeName}, which is drained`,
+    remedy: `run "shoal node activate ${nodeReference(view, first.nodeId)}", or ${pathChoices(view, set, paths)}${policyAdvice(view, set, first)}`,
+  };
+}
+
+/** Returns how to continue without the node of host paths, which have no backups and do not move. */
+function pathChoices(view: ReadView, set: VolumeSet, paths: readonly VolumeLocation[]): string {
+  const node = successorOf(view, set, paths);
+  const to = node ? nodeReference(view, node.id) : 'NODE';
+  const commands = (choice: string) =>
+    paths.map((one) => useCommand(view, one, choice)).join(' and ');
+  const names = paths.map(({ volume }) => volume).join(' and ');
+  const step = node ? '' : `${ADD_NODE}, `;
+  return `${step}copy the files in ${names} to ${to} and run ${commands(to)}, or run ${commands('--empty')} to start without them`;
+}
+
+/**
+ * Returns a sentence about the setting with which the tasks never wait. A named volume of a project gets none, because it is
+ * declared to hold data.
+ */
+function policyAdvice(view: ReadView, set: VolumeSet, awaited: VolumeLocation): string {
+  const [user] = usersOf(view, awaited);
+  const isAlone = set.members.every(({ service }) => service.id === user?.service.id);
+  const labels = user?.service.spec?.labels ?? {};
+  if (user === undefined || !isAlone || set.policy !== 'follow' || sharesOneCopy(labels)) return '';
+  const { service, data } = user;
+  if (data.sharing === 'separate' || isSpread(view, service))
+    return `. To let replicas continue with the copy of another node, ${perNodeChoice(service, data.name)}`;
+  if (isNamedVolume(service, data.name))
+    return isDeployedByShoal(labels)
+      ? ''
+      : `. To always start on another node without the data, as in Swarm, ${labelChoice(service, PLACE_VOLUME_LABEL, 'prefer')}`;
+  return `. If the service has only data that it can lose, such as a cache, ${labelChoice(service, PLACE_VOLUME_LABEL, 'ignore')}`;
 }
 
 function isUnassigned(task: Task): boolean {
@@ -68,16 +166,33 @@ function retiredFinding(view: ReadView, service: Service): Finding | undefined {
 
 /** Returns how to continue without the lost node. A backup's age is that at the loss, so the text does not change. */
 function recoveryText(view: ReadView, set: VolumeSet, lostAtMs: number): string {
-  const lost = lostLocations(view, set).map((one) => ({ ...one, backup: lastBackupOf(view, one) }));
+  const all = lostLocations(view, set);
+  const paths = all.filter(({ volume }) => isHostPath(volume));
+  const volumes = all.filter((one) => !paths.includes(one));
+  if (volumes.length === 0) return pathChoices(view, set, paths);
+  const ofVolumes = restoreText(view, set, volumes, lostAtMs);
+  return paths.length === 0 ? ofVolumes : `${ofVolumes}. Also ${pathChoices(view, set, paths)}`;
+}
+
+function restoreText(
+  view: ReadView,
+  set: VolumeSet,
+  volumes: readonly VolumeLocation[],
+  lostAtMs: number,
+): string {
+  const lost = volumes.map((one) => ({ ...one, backup: lastScheduledBackup(view, one) }));
   const group = survivingGroupOf(view, set);
   const backups = lost.flatMap(({ backup }) => backup ?? []);
-  const node = successorOf(view, set);
+  const node = successorOf(view, set, lostLocations(view, set));
   const steps: string[] = [];
-  if (node === undefined)
-    steps.push("add a node that meets the service's constraints, or change them");
+  const emptyCommands = lost.map((one) => useCommand(view, one, '--empty')).join(' and ');
+  // A node that has a separate copy can run the task, although it cannot take a restore.
+  const canShareCopy = node === undefined && successorOf(view, set, []) !== undefined;
+  if (canShareCopy && backups.length > 0 && group === undefined)
+    return `run ${emptyCommands} to continue with the copy of another node, or add a node for the restore of ${backups.map(({ name }) => name).join(' ')}`;
+  if (node === undefined && !canShareCopy) steps.push(ADD_NODE);
   if (group !== undefined) {
-    const empty = lost.map(({ volume }) => `"shoal volume use ${volume} --empty"`).join(' and ');
-    const rejoin = `replace the member in the database's own membership, and run ${empty}. Do not restore its backup, because the other members of availability group ${group} have newer data`;
+    const rejoin = `replace the member in the database's own membership, and run ${emptyCommands}. Do not restore its backup, because the other members of availability group ${group} have newer data`;
     return [...steps, rejoin].join(', and ');
   }
   const to = node ? displayName('node', node) : 'NODE';
@@ -95,8 +210,9 @@ function recoveryText(view: ReadView, set: VolumeSet, lostAtMs: number): string 
     );
   }
   const hasTarget = Boolean(view.cluster()?.spec?.backupSchedule?.target);
-  for (const { volume } of lost.filter(({ backup }) => backup === undefined)) {
-    const empty = `run "shoal volume use ${volume} --empty" to start without the data`;
+  for (const copy of lost.filter(({ backup }) => backup === undefined)) {
+    const { volume } = copy;
+    const empty = `run ${useCommand(view, copy, '--empty')} to start without the data`;
     steps.push(
       hasTarget
         ? `look for an earlier backup with "shoal backup ls --volume ${volume}", because the last run has none. If there is none, ${empty}`
@@ -118,9 +234,20 @@ function survivingGroupOf(view: ReadView, set: VolumeSet): string | undefined {
     .find(Boolean);
 }
 
-/** Returns the node with the other volumes of the set, or else the suitable node with the fewest volumes. */
-function successorOf(view: ReadView, set: VolumeSet): Node | undefined {
+/**
+ * Returns the node with the other volumes of the set, or else the suitable node with the fewest volumes. A node that has its
+ * own copy of one of the `awaited` names is not suitable.
+ */
+function successorOf(
+  view: ReadView,
+  set: VolumeSet,
+  awaited: readonly VolumeLocation[],
+): Node | undefined {
+  const taken = new Set(
+    awaited.flatMap(({ volume }) => currentCopies(view, volume)).map(({ nodeId }) => nodeId),
+  );
   const suits = (node: Node) =>
+    !taken.has(node.id) &&
     node.status?.state === NodeState.READY &&
     node.spec?.availability === NodeAvailability.ACTIVE &&
     set.members.every(({ service }) =>

@@ -33,8 +33,15 @@ function balancingRemedy(name: string): string {
   return ['divide the work among all tasks', ...ways].join('. ');
 }
 
-/** Reports the overload or the shortage that the autoscaler has recorded, with the remedy for its reason. */
-export function overloaded(scaling: Autoscaling | undefined, service: Service): Finding {
+/**
+ * Reports the overload or the shortage that the autoscaler has recorded, with the remedy for its reason. `oneCopy` returns why
+ * the replicas cannot use another node, which then would not help.
+ */
+export function overloaded(
+  scaling: Autoscaling | undefined,
+  service: Service,
+  oneCopy?: () => string | undefined,
+): Finding {
   const overload = scaling?.memory?.overload ?? shortageOf(scaling);
   const rules = scalingOf(service);
   if (overload === undefined || rules === undefined) return {};
@@ -49,7 +56,8 @@ export function overloaded(scaling: Autoscaling | undefined, service: Service): 
     unbalanced: balancingRemedy(name),
     held: `add tasks with "shoal scale ${name}=${rules.max}", and read ${explain}`,
   };
-  const remedy = remedies[overload.reason as OverloadReason] as string | undefined;
+  const limit = ['no-room', 'no-cpu'].includes(overload.reason) ? oneCopy?.() : undefined;
+  const remedy = limit ?? (remedies[overload.reason as OverloadReason] as string | undefined);
   return { cause: overload.cause, ...(remedy && { remedy }) };
 }
 
@@ -57,8 +65,9 @@ export function overloaded(scaling: Autoscaling | undefined, service: Service): 
 export function capacityRemedy(
   scaling: Autoscaling | undefined,
   service: Service,
+  oneCopy?: () => string | undefined,
 ): string | undefined {
-  const { remedy } = overloaded(scaling, service);
+  const { remedy } = overloaded(scaling, service, oneCopy);
   if (remedy === undefined || scaling?.memory?.overload?.reason === 'no-help') return undefined;
   return `the service may be overloaded: ${remedy}. If that does not help, read "shoal service logs --tail 50 ${service.spec?.name}"`;
 }

@@ -19,7 +19,7 @@ import {
   isRestartingAsPlanned,
   UNCHANGED,
 } from './finding.ts';
-import { dataUnavailable } from './lost-data.ts';
+import { dataUnavailable, pendingDataRemedy } from './lost-data.ts';
 import { nameOfTask } from './task-text.ts';
 
 /** Time for a task to start if it replaces no lost task. It covers the pull of a large image. */
@@ -34,11 +34,12 @@ export function taskFindings(facts: Facts, service: Service, tasks: readonly Tas
   const lost = dataUnavailable(facts, service, tasks);
   const isPlanned = plannedAbsence(view, service);
   const pending = facts.active('task-pending', service.id)
-    ? pendingTasks(facts, tasks, true)
+    ? pendingTasks(facts, service, tasks, true)
     : lost.cause
       ? {}
       : pendingTasks(
           facts,
+          service,
           tasks.filter((task) => !isPlanned(task)),
           false,
         );
@@ -95,7 +96,12 @@ export function taskFindings(facts: Facts, service: Service, tasks: readonly Tas
 }
 
 /** Detects long-pending tasks. While the problem is active, the tasks that replace them count at once. */
-function pendingTasks(facts: Facts, tasks: readonly Task[], hasStarted: boolean): Finding {
+function pendingTasks(
+  facts: Facts,
+  service: Service,
+  tasks: readonly Task[],
+  hasStarted: boolean,
+): Finding {
   const { view, nowMs, pendingMs, adjust } = facts;
   const createdMs = ({ meta }: Task) => adjust(meta?.createdAtMs ?? 0);
   const waiting = tasks
@@ -107,7 +113,8 @@ function pendingTasks(facts: Facts, tasks: readonly Task[], hasStarted: boolean)
   if (!hasStarted && dueMs > nowMs) return { recheckAtMs: dueMs };
   const why = oldest.status?.err || oldest.status?.message || 'not scheduled yet';
   const count = waiting.length === 1 ? '1 task is' : `${waiting.length} tasks are`;
-  return { cause: `${count} pending: ${why}` };
+  const remedy = oldest.nodeId === '' ? pendingDataRemedy(view, service, oldest) : undefined;
+  return { cause: `${count} pending: ${why}`, ...(remedy && { remedy }) };
 }
 
 /** Reports whether a task has no node, or keeps running although it has never passed its health check. */

@@ -36,7 +36,8 @@ export async function freshContents(
     await pause();
     // A volume can have just moved to a node that runs none of the tasks.
     for (const { nodeId } of store.byKey('location', 'service', spec?.name ?? ''))
-      if (searches.size < MAX_NODES / 2 && !searches.has(nodeId)) searches.set(nodeId, []);
+      if (nodeId !== '' && searches.size < MAX_NODES / 2 && !searches.has(nodeId))
+        searches.set(nodeId, []);
     if (isJob(spec)) continue;
     const running = replicaTasks(store, id).filter(
       (task) =>

@@ -1,16 +1,17 @@
 // The data of a service that only one server has. It comes from the nodes' inventories.
 
 import type { NodeContents, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
-import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { isDataMount, isDataPath, storageOf } from '../../shared/model/volume/classify.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
-import { mountsVolume } from '../../shared/model/volume/service-volumes.ts';
+import { isOnFileServer } from '../../shared/model/volume/file-servers.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import type { InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { leftCopies } from '../model/volumes/locations/copies.ts';
+import { copiesOfService, type ServiceCopy } from '../model/volumes/locations/service-copies.ts';
 import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
 import { nodeInventory, storageOfTask } from '../safety/inventory.ts';
 import type { ReadView } from '../store/types.ts';
@@ -28,6 +29,8 @@ export type ServerData = Readonly<{
   backupAtMs: number;
   /** Set for a mount of a running task that has no content yet. */
   isEmpty?: true;
+  /** Set if all replicas of the service use this copy. */
+  isOnlyCopy?: true;
 }>;
 
 /** A node's items by service, its volumes without a service, and the reason why it can have more. */
@@ -65,13 +68,12 @@ export class ServerInventories {
     const started = tasks.filter((task) => task.nodeId !== '' && hasStarted(task));
     // The data of a removed node was moved or given up, unless a record still leads the service there.
     const taskNodeIds = started.map(({ nodeId }) => nodeId).filter((id) => view.get('node', id));
+    const copies = copiesOfService(view, service);
     const own = new Set([
       ...taskNodeIds,
-      ...view
-        .byKey('location', 'service', name)
-        .flatMap((record) =>
-          [record, ...leftCopies(view, record)].flatMap(({ nodeId }) => nodeId || []),
-        ),
+      ...copies.flatMap(({ copy }) =>
+        [copy, ...leftCopies(view, copy)].flatMap(({ nodeId }) => nodeId || []),
+      ),
       ...clusterMounts(service.spec?.task).flatMap(
         ({ source }) => view.byName('volume', source)?.replication?.copies ?? [],
       ),
@@ -79,10 +81,21 @@ export class ServerInventories {
     const nodes = [...new Set([...own, ...this.#searchedIds])].map((id) => this.#ofNode(id));
     const items = [
       ...nodes.flatMap((node) => node.items.get(name) ?? []),
-      ...ofFormerSlots(view, service, nodes),
+      // A slot that a scale-down has removed mounts its volume again when it returns.
+      ...copies.flatMap(({ copy }) =>
+        this.#ofNode(copy.nodeId)
+          .unused.filter((item) => item.name === copy.volume)
+          .map((item): InventoryItem => ({ ...item, role: 'left' })),
+      ),
     ];
     const held = items.flatMap((item) => dataOf(view, item, name));
-    const data = [...held, ...emptyMounts(view, started.filter(isActive), held)];
+    const empty = emptyMounts(view, copies, started.filter(isActive), held);
+    const data = [...held, ...empty].map((one): ServerData => {
+      const isOnly = copies.some(
+        ({ copy, isShared }) => isShared && copy.volume === one.name && copy.nodeId === one.nodeId,
+      );
+      return isOnly ? { ...one, isOnlyCopy: true } : one;
+    });
     const unreported = [...own].flatMap((nodeId) => {
       const why = isDown(view.get('node', nodeId)) ? undefined : this.#ofNode(nodeId).unknown;
       return why ? doubt('data-unreported', { nodeId, node: hostnameOf(view, nodeId), why }) : [];
@@ -116,23 +129,6 @@ export class ServerInventories {
   }
 }
 
-/** Returns the volumes of the slots that a service has lost by scaling down. Those slots mount them again when they return. */
-function ofFormerSlots(view: ReadView, service: Service, nodes: readonly NodeData[]) {
-  const { spec } = service;
-  const mounts = (spec?.task?.container?.mounts ?? []).filter(
-    (mount) => mount.source.includes('{{') && isDataMount(mount, spec?.labels),
-  );
-  if (spec === undefined || mounts.length === 0 || !replicasOf(spec)) return [];
-  // Every slot matches a service without replicas.
-  const unbounded = { ...service, spec: withReplicas(spec, 0) };
-  return nodes
-    .flatMap(({ unused }) => unused)
-    .filter(({ name, nodeId }) =>
-      mounts.some((mount) => mountsVolume(unbounded, mount, name, view.get('node', nodeId))),
-    )
-    .map((item): InventoryItem => ({ ...item, role: 'left' }));
-}
-
 function dataOf(view: ReadView, item: InventoryItem, service: string): ServerData[] {
   const { kind, nodeId, name, role, content, elsewhere } = item;
   if (elsewhere.nodeIds.length > 0 || (kind === 'files' && content === 'unknown')) return [];
@@ -151,23 +147,33 @@ function dataOf(view: ReadView, item: InventoryItem, service: string): ServerDat
   ];
 }
 
-/** Returns the volumes and host paths that running tasks can write to, and that the inventory omits as empty. */
+/** Returns the copies for which the service would wait, and the unrecorded mounts of its tasks, if the inventory omits them as empty. */
 function emptyMounts(
   view: ReadView,
+  copies: readonly ServiceCopy[],
   tasks: readonly Task[],
   held: readonly ServerData[],
 ): ServerData[] {
+  const recorded = copies
+    .filter(({ data, hasSlot }) => hasSlot && !data.isScratch)
+    .map(({ copy: { volume: name, nodeId } }) => ({ name, nodeId }));
+  const unrecorded = tasks.flatMap((task) => {
+    const { nodeId } = task;
+    const isRecorded = (name: string) =>
+      copies.some(({ copy }) => copy.volume === name && copy.nodeId === nodeId);
+    return storageOfTask(view, task).flatMap(({ name, isDisposable }) =>
+      isDisposable || isRecorded(name) ? [] : { name, nodeId },
+    );
+  });
   const known = new Set(held.map(({ nodeId, name }) => `${nodeId} ${name}`));
-  return tasks.flatMap((task) =>
-    storageOfTask(view, task).flatMap(({ kind, name, isDisposable }): ServerData[] => {
-      const { nodeId } = task;
-      if (known.has(`${nodeId} ${name}`)) return [];
-      // A volume that has only its image's files is created again elsewhere.
-      const isReplaceable =
-        isDisposable || unwrittenOn(view.get('node', nodeId), name) !== undefined;
-      return isReplaceable ? [] : [{ kind, nodeId, name, backupAtMs: 0, isEmpty: true }];
-    }),
-  );
+  return [...recorded, ...unrecorded].flatMap(({ name, nodeId }): ServerData[] => {
+    const node = view.get('node', nodeId);
+    // A volume that has only its image's files is created again elsewhere.
+    const isReplaceable = unwrittenOn(node, name) !== undefined || isOnFileServer(node, name);
+    if (isReplaceable || isDown(node) || known.has(`${nodeId} ${name}`)) return [];
+    const kind = isHostPath(name) ? 'path' : 'volume';
+    return [{ kind, nodeId, name, backupAtMs: 0, isEmpty: true }];
+  });
 }
 
 function lostData(view: ReadView, service: string, data: readonly ServerData[]): Doubt[] {
@@ -196,6 +202,8 @@ function mountDoubts(
       return kind === 'cluster' && view.byName('volume', name)?.replication
         ? []
         : doubt('data-foreign', subject);
+    const isRemote = ({ nodeId }: Task) => isOnFileServer(view.get('node', nodeId), name);
+    if (kind === 'path' && started.some(isRemote)) return doubt('data-foreign', subject);
     if (mount.readOnly)
       return data.some((one) => one.name === name) ? [] : doubt('data-read', subject);
     const isLocated =

@@ -18,6 +18,7 @@ import type {
 import { PARTITION_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { isPublic } from '../../shared/model/http/internal-routes.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
+import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { type Pause, pauseOf } from '../model/loop/turns.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
@@ -26,6 +27,7 @@ import { hostnameOf } from '../model/volumes/claims.ts';
 import { holdsBackups } from '../model/volumes/last-backups.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { servicesOf } from '../model/volumes/locations/copies.ts';
+import { runsOnOneNode } from '../model/volumes/locations/slot-volumes.ts';
 import { isActive } from '../model/volumes/locations/volume-set.ts';
 import { isConverting } from '../model/volumes/replacements.ts';
 import type { MemberStatus } from '../raft/client/consensus.ts';
@@ -467,10 +469,14 @@ function adviceFor(
     copy: `see in "shoal volume ls" why volume ${data?.name} lacks its second copy`,
     volume: isReplicating
       ? `see in "shoal stack diff" why volume ${data?.name} is not replicated`
-      : 'add "x-replicate: true" to the Compose file, and deploy it',
+      : runsOnOneNode(user?.spec) || !data?.isOnlyCopy
+        ? 'add "x-replicate: true" to the Compose file, and deploy it'
+        : `deploy with "x-copies: one" on volume ${data.name}, and then again with "x-replicate: true" in the Compose file`,
     path: `use a named volume instead of the host path that ${service} writes to`,
     files: `mount a named volume for ${data?.name}, because each new task starts without those files`,
-    left: `see in "shoal volume ls" the copy of ${data?.name} that ${service} no longer uses`,
+    left: isHostPath(data?.name ?? '')
+      ? `save or delete the files in ${data?.name} on ${hostnameOf(view, data?.nodeId ?? '')}, which ${service} no longer uses`
+      : `see in "shoal volume ls" the copy of ${data?.name} that ${service} no longer uses`,
     replicas: `each replica of ${service} has its own data, so ${data?.backupAtMs ? 'keep its' : 'schedule'} backups${cause === 'replicas' && !facts.advice.replication(user, data?.name ?? '') ? ' or run one replica with "x-replicate: true"' : ''}`,
     delay: `shorten the time in the label ${PARTITION_LABEL} of ${service}, which delays the replacement of its task`,
     restart: `give ${service} a restart policy, so that its task is replaced`,

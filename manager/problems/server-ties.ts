@@ -164,8 +164,8 @@ function ofGroup(facts: Facts, group: readonly Member[]): (Tie | Doubt)[] {
         const matters = stops(nodeId) && (!isCopied || byNode.has(nodeId));
         return matters ? [{ nodeId, service, cause: 'members', data: own }] : [];
       }
-      const cause = kind === 'volume' && running.length > 1 ? 'replicas' : kind;
-      const continues = !stops(nodeId) || (kind === 'volume' && isReplaced(nodeId));
+      const cause = kind === 'volume' && running.length > 1 && !data.isOnlyCopy ? 'replicas' : kind;
+      const continues = !stops(nodeId) || isReplaced(nodeId);
       if (!isEmpty) return [{ nodeId, service, cause, data, continues }];
       const node = hostnameOf(facts.view, nodeId);
       return [

@@ -25,6 +25,7 @@ import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { hasSpec, revertedRelease } from '../model/services/release-specs.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
 import { describeMissing, holdsConnections, scalingOf } from '../model/services/scaling.ts';
+import { oneCopyLimit } from '../model/volumes/locations/service-copies.ts';
 import { describeFallback } from '../safety/working-version.ts';
 import { labelFilterKey } from '../store/indexes.ts';
 import type { ReadView } from '../store/types.ts';
@@ -48,6 +49,7 @@ import { memoryLimitReached } from './memory.ts';
 import { imageFindings } from './newer-images.ts';
 import { capacityRemedy, overloaded } from './overload.ts';
 import { taskFindings } from './replicas.ts';
+import { copiesSeparate } from './separate-copies.ts';
 import { nameOfTask } from './task-text.ts';
 
 const STALLED_MS = 3_600_000;
@@ -74,9 +76,12 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'queue-missing': missingQueue(view.get('autoscaling', id), service),
     'memory-limit-reached': memoryLimitReached(facts, service),
     'tasks-killed': tasksKilled(facts, service),
-    'service-overloaded': overloaded(view.get('autoscaling', id), service),
+    'service-overloaded': overloaded(view.get('autoscaling', id), service, () =>
+      oneCopyLimit(view, service),
+    ),
     'data-incomplete': dataIncomplete(facts, service, tasks),
     'data-left-behind': dataLeftBehind(view, service),
+    'copies-separate': copiesSeparate(view, service),
     'group-not-spread': groupNotSpread(facts, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),
   };
@@ -228,7 +233,10 @@ function routeDown(facts: Facts, service: Service, routes: readonly RouteStatus[
   const cause = routes.find(({ failure }) => failure !== undefined)?.failure;
   if (cause !== undefined) {
     const remedy =
-      pathRemedy(facts) ?? capacityRemedy(facts.view.get('autoscaling', service.id), service);
+      pathRemedy(facts) ??
+      capacityRemedy(facts.view.get('autoscaling', service.id), service, () =>
+        oneCopyLimit(facts.view, service),
+      );
     return { cause, recheckAtMs, ...(remedy && { remedy }) };
   }
   if (routes.length === 0 || !facts.active('route-down', service.id)) return {};

@@ -10,6 +10,7 @@ import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
+import { dataText } from '../../shared/model/volume/left-data.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
 import { isDown, isLeaving } from '../model/nodes/node-state.ts';
@@ -146,14 +147,17 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   const [awaited] = lostLocations(view, set);
   if (awaited === undefined) return undefined;
   const wait = view.get('node', awaited.nodeId) ? 'wait for the node, ' : '';
-  const restore = isHostPath(awaited.volume)
-    ? `copy its files to another node and run "shoal volume use ${awaited.volume} NODE"`
+  const { volume } = awaited;
+  const from = fromFlag(view, awaited);
+  const restore = isHostPath(volume)
+    ? `copy its files to another node and run "shoal volume use ${volume} NODE${from}"`
     : 'restore a backup as "shoal status" describes';
-  return `${lossText(view, awaited)}: ${wait}${restore}, or start without the data with "shoal volume use ${awaited.volume} --empty"`;
+  return `${lossText(view, awaited)}: ${wait}${restore}, or start without the data with "shoal volume use ${volume} --empty${from}"`;
 }
 
-function dataText(name: string): string {
-  return `${isHostPath(name) ? 'host path' : 'volume'} ${name}`;
+/** Returns the flag with which a command selects a current copy, or an empty string if it is the only one. */
+export function fromFlag(view: LocationView, { volume, nodeName }: VolumeLocation): string {
+  return view.byKey('location', 'volume', volume).length > 1 ? ` --from ${nodeName}` : '';
 }
 
 /** Reports whether tasks continue without a volume whose node is lost. */

@@ -1,10 +1,17 @@
 // Lists what would be lost with a node or a task. It combines the node's own report with the records in the store.
 
-import { type NodeContents, type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Mount,
+  type NodeContents,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
-import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
+import { isHostPath, normalizedPath } from '../../shared/model/volume/bind-paths.ts';
 import { classifyMount, hasCacheVolumes, storageOf } from '../../shared/model/volume/classify.ts';
 import { boundServices, isLeftCopy } from '../../shared/model/volume/copy-records.ts';
+import { isOnFileServer } from '../../shared/model/volume/file-servers.ts';
 import { sourceOnNode, usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
@@ -12,7 +19,13 @@ import { isTrusted } from '../../shared/replication/record.ts';
 import type { Inventory, InventoryItem } from '../../shared/volumes/inventory.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { isDown } from '../model/nodes/node-state.ts';
-import { holdsBackups, lastBackupOf, lastBackupsNamed } from '../model/volumes/last-backups.ts';
+import {
+  holdsBackups,
+  lastBackupsNamed,
+  lastScheduledBackup,
+} from '../model/volumes/last-backups.ts';
+import { nameOf, usersOf } from '../model/volumes/locations/bindings.ts';
+import { currentCopies } from '../model/volumes/locations/copies.ts';
 import { deletingNodes } from '../model/volumes/locations/deletions.ts';
 import { transferredData } from '../model/volumes/locations/identity.ts';
 import { hasStarted, isActive } from '../model/volumes/locations/volume-set.ts';
@@ -33,6 +46,13 @@ type Candidate = {
   isDisposable?: boolean;
   held?: NodeContents['storage'][number];
 };
+
+type TaskStorage = Readonly<{
+  kind: 'volume' | 'path';
+  name: string;
+  source: string;
+  isDisposable: boolean;
+}>;
 
 const UNREPORTED = 'the node has not reported its data yet';
 
@@ -82,13 +102,14 @@ function onItsNode(view: ReadView, task: Task): Task {
 }
 
 /** Returns the volumes and host paths on its node that a task can write to. */
-export function storageOfTask(view: ReadView, task: Task) {
+export function storageOfTask(view: ReadView, task: Task): TaskStorage[] {
   // A change of labels replaces no task.
   const labels = view.get('service', task.serviceId)?.spec?.labels ?? task.serviceLabels;
-  return writesOfTask(onItsNode(view, task)).flatMap(({ mount, source }) => {
+  return writesOfTask(onItsNode(view, task)).flatMap(({ mount, source }): TaskStorage[] => {
     const { kind, name } = storageOf({ ...mount, source });
     const isDisposable = classifyMount({ ...mount, source }, labels) === 'disposable';
-    return kind === 'volume' || kind === 'path' ? [{ kind, name, source, isDisposable }] : [];
+    if (kind === 'path') return [{ kind, name: normalizedPath(name), source, isDisposable }];
+    return kind === 'volume' ? [{ kind, name, source, isDisposable }] : [];
   });
 }
 
@@ -105,7 +126,7 @@ function candidatesOf(
 ): Candidate[] {
   const found = new Map<string, Candidate>();
   const candidate = (kind: Candidate['kind'], name: string, owner = '') => {
-    const key = `${kind} ${name} ${owner}`;
+    const key = `${kind} ${kind === 'path' ? normalizedPath(name) : name} ${owner}`;
     const one = found.get(key) ?? { kind, name, services: new Set(), isMounted: false };
     found.set(key, one);
     return one;
@@ -117,12 +138,29 @@ function candidatesOf(
     one.held = held;
     if (held.service !== '') one.services.add(held.service);
   }
+  const left = view.byKey('location', 'formerNode', nodeId).filter(isLeftCopy);
+  for (const record of [...view.byKey('location', 'node', nodeId), ...left]) {
+    if (record.nodeId !== nodeId) continue;
+    if (!isHostPath(record.volume)) {
+      candidate('volume', record.volume);
+      continue;
+    }
+    const current = view.get('location', record.succession?.currentId ?? record.id);
+    const users = current ? usersOf(view, current).map(({ service }) => service) : [];
+    const isOfVolume = ({ spec }: Service) =>
+      spec?.task?.container?.mounts.some(
+        (mount) => found.has(`volume ${mount.source} `) && isMountOfPath(mount, record.volume),
+      );
+    if (users.some(isOfVolume)) continue;
+    const one = candidate('path', record.volume);
+    for (const service of users) one.services.add(nameOf(service));
+  }
   for (const task of tasks) {
     if (!hasStarted(task)) continue;
     for (const { kind, name, source, isDisposable } of storageOfTask(view, task)) {
-      // A record that names another node shows that the volume has moved since the task has exited.
-      const isTracked = task.localVolumes?.uses.some((use) => use.name === name);
-      if (isTracked && !isActive(task) && !found.has(`${kind} ${name} `)) continue;
+      // The records show where the data of a task that has exited is now.
+      const isRecorded = view.countByKey('location', 'volume', name) > 0;
+      if (isRecorded && !isActive(task) && !found.has(`${kind} ${name} `)) continue;
       // A node reports a volume with the option `bind` under the volume's name.
       const one = found.get(`volume ${source} `) ?? candidate(kind, name);
       one.services.add(task.serviceName);
@@ -131,11 +169,22 @@ function candidatesOf(
       one.isDisposable = isDisposable && one.isDisposable !== false;
     }
   }
-  const left = view.byKey('location', 'formerNode', nodeId).filter(isLeftCopy);
-  for (const record of [...view.byKey('location', 'node', nodeId), ...left]) {
-    if (record.nodeId === nodeId && !isHostPath(record.volume)) candidate('volume', record.volume);
-  }
   return [...found.values()];
+}
+
+function isMountOfPath(mount: Mount, path: string): boolean {
+  const { kind, name } = storageOf(mount);
+  return kind === 'path' && normalizedPath(name) === path;
+}
+
+/** Returns the role of a node's host path that services or containers use. */
+function roleOfPath(view: ReadView, nodeId: string, candidate: Candidate): InventoryItem['role'] {
+  const { name, services, isMounted, held } = candidate;
+  const copies = currentCopies(view, normalizedPath(name)).filter((copy) =>
+    usersOf(view, copy).some(({ service }) => services.has(nameOf(service))),
+  );
+  if (copies.some((copy) => copy.nodeId === nodeId)) return 'current';
+  return copies.length > 0 && !isMounted && !held?.container ? 'left' : 'own';
 }
 
 function itemOf(
@@ -154,14 +203,13 @@ function itemOf(
     if (kind === 'anonymous' && specs.some(({ labels }) => hasCacheVolumes(labels))) return [];
     const isUsed = item.container !== '' || specs.length > 0;
     const elsewhere = { nodeIds: [], backupAtMs: 0 };
-    return [{ ...item, role: isUsed ? 'own' : 'unused', services, elsewhere }];
+    const role = kind === 'path' ? roleOfPath(view, nodeId, candidate) : 'own';
+    return [{ ...item, role: isUsed ? role : 'unused', services, elsewhere }];
   }
   if (deletingNodes(view, nameBeforeSetAside(name) ?? name).includes(nodeId)) return [];
   const { role, services, isDisposable } = useOf(view, nodeId, candidate);
   if (isDisposable && item.container === '') return [];
-  const record = view.byKey('location', 'volume', name).find((one) => one.nodeId === nodeId);
-  // The backups of a volume without a record are named after its node.
-  const backup = lastBackupOf(view, record ?? { id: '', volume: name, nodeId });
+  const backup = lastScheduledBackup(view, { volume: name, nodeId });
   const backupAtMs = holdsBackups(view, nodeId) ? 0 : (backup?.atMs ?? 0);
   const isCovered = backupAtMs > 0 && held?.isUnchanged === true;
   const elsewhere = { nodeIds: [], backupAtMs, ...(isCovered && { isBackupCurrent: true }) };
@@ -181,7 +229,7 @@ function contentOf(
   // A node that is down can have received writes after its last report.
   const isOpen = held?.isOpen || (held?.content === 'empty' && hasUnendedTask);
   if (held) return isOpen && isDown(node) ? 'unknown' : undefined;
-  if (kind === 'path' && isDisposable) return undefined;
+  if (kind === 'path' && (isDisposable || isOnFileServer(node, name))) return undefined;
   return isMounted || isDown(node) || contents?.problem !== '' ? 'unknown' : undefined;
 }
 

@@ -1,9 +1,8 @@
 // Decides which local volumes a node must not prune, although no container mounts them.
 
-import type { ReplacedVolume, Service, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ReplacedVolume, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { CopyState } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
-import { replicasOf, withReplicas } from '../../shared/model/service/replicas.ts';
 import { isLeftCopy } from '../../shared/model/volume/copy-records.ts';
 import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
@@ -11,9 +10,9 @@ import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
+import { usersOf } from '../model/volumes/locations/bindings.ts';
 import { formerCopies, servicesOf } from '../model/volumes/locations/copies.ts';
 import { identityOf, transferredData } from '../model/volumes/locations/identity.ts';
-import { hasVolumeTemplates } from '../model/volumes/locations/slot-volumes.ts';
 import type { ReadView } from '../store/types.ts';
 import { mountsSource, retiredMounts } from './retired-data.ts';
 
@@ -32,8 +31,7 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
     .flatMap(({ carries }) => carries)
     .some((one) => one.nodeId === nodeId && [one.from?.source, one.to?.source].includes(volume));
   return (
-    usesOfCopy(view, volume, nodeId).length > 0 ||
-    isOfRemovedSlot(view, volume, nodeId) ||
+    isUsed(view, volume, nodeId) ||
     isLeft ||
     isCarried ||
     isOfService(view, volume) ||
@@ -41,15 +39,21 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
   );
 }
 
+/** A slot that a scale-down has removed keeps its binding, and returns to its copy. */
+function isUsed(view: ReadView, volume: string, nodeId: string): boolean {
+  const own = view.byKey('location', 'volume', volume).find((copy) => copy.nodeId === nodeId);
+  if (own !== undefined && usersOf(view, own).length > 0) return true;
+  return usesOfCopy(view, volume, nodeId).length > 0;
+}
+
 /** Returns the services whose specs mount a node's volume. */
-export function usesOfCopy(
-  view: ReadView,
-  volume: string,
-  nodeId: string,
-  services: Iterable<Service> = view.all('service'),
-): VolumeUse[] {
+export function usesOfCopy(view: ReadView, volume: string, nodeId: string): VolumeUse[] {
   const locations = view.byKey('location', 'volume', volume);
-  return usesOfVolume({ services, locations }, volume, view.get('node', nodeId));
+  return usesOfVolume(
+    { services: view.all('service'), locations },
+    volume,
+    view.get('node', nodeId),
+  );
 }
 
 /** Describes the copy that has replaced a node's copy. Returns undefined unless a failover or a transfer has replaced it. */
@@ -66,16 +70,6 @@ export function currentCopyOf(view: ReadView, volume: string, nodeId: string): s
     formerCopies(view, current).some((one) => one.nodeId === nodeId);
   const current = records.find((one) => one.nodeId !== '' && isReplaced(one));
   return current && `the copy on node ${current.nodeName}`;
-}
-
-/** Reports whether a service returns to the copy if it is scaled up again. At zero replicas, every slot counts. */
-function isOfRemovedSlot(view: ReadView, volume: string, nodeId: string): boolean {
-  const services = [...view.all('service')].flatMap(({ spec, ...service }) =>
-    spec && replicasOf(spec) && hasVolumeTemplates(spec.task)
-      ? { ...service, spec: withReplicas(spec, 0) }
-      : [],
-  );
-  return usesOfCopy(view, volume, nodeId, services).length > 0;
 }
 
 /** Reports whether a volume has the current data of a service that waits at a retired copy. */

@@ -20,6 +20,7 @@ export const RETENTION_REASONS = {
   future: 'dated after the newest backup',
   small: 'suspiciously small, so it is not counted',
   damaged: 'damaged, so it is not counted',
+  'given-up': 'has the data of a replacement that was given up, so it is not counted',
   protected: 'the newest backup is suspiciously small',
   'left-behind': 'has data that a failover left behind',
   'last-of-copy': 'the last backup of a copy that was given up',
@@ -47,7 +48,8 @@ const EMPTY_VARIANCE_BYTES = 16;
  * - The written backup is always kept. Later ones are kept and not counted, so a future date displaces nothing.
  * - A suspiciously small backup does not count against the others, and none of those expires while it is the newest.
  *   Small backups still expire, which bounds their number.
- * - A backup in `damaged` does not count against the others either, and expires like a small one.
+ * - A backup in `damaged` does not count against the others either, and expires like a small one. So does a backup of a
+ *   replacement that was given up.
  * - The last good backup of a copy that had data of its own never expires.
  * - Data that a failover left behind gets no new backups, so its backups are kept and not counted.
  */
@@ -70,10 +72,14 @@ export function expiryOf(
     .flatMap((name) => parseBackupName(name) ?? [])
     .filter((one) => series.has(one) && one.atMs <= latestMs)
     .map(({ atMs }) => atMs);
-  const small = suspiciouslySmall(past, written, Math.max(...acceptedTimes));
+  const comparable = past.filter((one) => !series.isGivenUp(one));
+  const small = suspiciouslySmall(comparable, written, Math.max(...acceptedTimes));
   const hasShrunk = small.has(written.name);
-  const flawOf = ({ name }: Backup) =>
-    damaged.includes(name) ? 'damaged' : small.has(name) ? 'small' : undefined;
+  const flawOf = (one: Backup) => {
+    if (damaged.includes(one.name)) return 'damaged';
+    if (series.isGivenUp(one)) return 'given-up';
+    return small.has(one.name) ? 'small' : undefined;
+  };
   const current = past.filter((one) => !series.isLeftBehind(one));
   const beyondOfAll = beyondLimits(current, policy);
   const beyondOfGood = beyondLimits(

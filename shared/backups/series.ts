@@ -9,7 +9,7 @@ type VolumeLocation = Readonly<{
   id: string;
   nodeId: string;
   /** Set if the copy is not current. */
-  succession?: Readonly<{ currentId: string; untilMs: number }> | undefined;
+  succession?: Readonly<{ currentId: string; untilMs: number; sinceMs: number }> | undefined;
   wasReplicated?: boolean | undefined;
 }>;
 
@@ -21,6 +21,8 @@ export type Series = Readonly<{
   has(backup: NamedBackup): boolean;
   /** Reports whether a backup has data that a failover left behind. */
   isLeftBehind(backup: NamedBackup): boolean;
+  /** Reports whether a backup is of a copy that replaced the data after a failover, until services returned to that data. */
+  isGivenUp(backup: NamedBackup): boolean;
   /** Returns the last backup of each copy whose data no later backup continues. `backups` has the oldest first. */
   lastOfCopies(backups: readonly NamedBackup[]): NamedBackup[];
 }>;
@@ -41,6 +43,7 @@ export function clusterSeries(
     has: (one) =>
       one.clusterId === clusterId && one.volume === volume && one.atMs > sinceMs && isOwn(one),
     isLeftBehind: () => false,
+    isGivenUp: () => false,
     lastOfCopies: () => [],
   };
 }
@@ -78,6 +81,10 @@ export function localSeries(
   return {
     has: (one) => isCandidate(one) && (one.dataKey !== '' || !isSeparate(one)),
     isLeftBehind: ({ nodeKey }) => LeftNodeKeys.includes(nodeKey),
+    isGivenUp: ({ atMs }) =>
+      described.Abandoned.some(
+        ({ SinceMs, UntilMs }) => SinceMs && SinceMs < atMs && atMs <= UntilMs,
+      ),
     lastOfCopies: (backups) => lastOfCopies(described, backups),
   };
 }
@@ -98,6 +105,30 @@ function lastOfCopies(
   return [...unexplained, ...abandoned];
 }
 
+/** Describes the series of a node's copy from the records alone. `own` is the record of that copy, if it is current. */
+export function recordedSeries(
+  nodeId: string,
+  own: VolumeLocation | undefined,
+  { current, left, abandoned }: CopyRecords,
+): VolumeSeriesJson {
+  const isOwn = ({ succession }: VolumeLocation) => succession?.currentId === own?.id;
+  return {
+    NodeKey: nodeKeyOf(nodeId),
+    DataKey: own ? dataKeyOf(own) : '',
+    Follows: false,
+    OtherNodeKeys: [],
+    OtherDataKeys: current.filter((one) => one.id !== own?.id).map(dataKeyOf),
+    LeftNodeKeys: left.filter(isOwn).map((one) => nodeKeyOf(one.nodeId)),
+    ...(own?.wasReplicated && { WasReplicated: true }),
+    MovedNodeKeys: [],
+    Abandoned: abandoned.filter(isOwn).map((one) => ({
+      NodeKey: nodeKeyOf(one.nodeId),
+      UntilMs: one.succession?.untilMs ?? 0,
+      ...(one.succession?.sinceMs ? { SinceMs: one.succession.sinceMs } : {}),
+    })),
+  };
+}
+
 /**
  * Describes the series of a local volume. `copies` are all volumes with its name.
  * `silentNodeIds` are the nodes that have not reported their volumes, and can therefore have another one with that name.
@@ -105,35 +136,27 @@ function lastOfCopies(
 export function describeSeries(
   row: VolumeRowJson,
   copies: readonly VolumeRowJson[],
-  { current: records, left: leftCopies, abandoned }: CopyRecords,
+  records: CopyRecords,
   silentNodeIds: readonly string[],
 ): VolumeSeriesJson {
   const nodeOf = ({ Nodes }: VolumeRowJson) => Nodes[0]?.ID ?? '';
+  const { current } = records;
   const own =
-    row.Copy === 'current' ? records.find(({ nodeId }) => nodeId === nodeOf(row)) : undefined;
+    row.Copy === 'current' ? current.find(({ nodeId }) => nodeId === nodeOf(row)) : undefined;
   const others = copies.filter((one) => one !== row && one.ID === '');
   const separate = others.filter(({ Copy }) => Copy !== 'outdated');
   // Only the outdated source shows that a volume without a record has moved.
-  const hasMoved = records.length === 0 && others.length > 0 && separate.length === 0;
-  const isOwn = ({ succession }: VolumeLocation) => succession?.currentId === own?.id;
-  const left = leftCopies.filter(isOwn).map(({ nodeId }) => nodeId);
+  const hasMoved = current.length === 0 && others.length > 0 && separate.length === 0;
+  const series = recordedSeries(nodeOf(row), own, records);
   return {
-    NodeKey: nodeKeyOf(nodeOf(row)),
-    DataKey: own ? dataKeyOf(own) : '',
-    Follows: own ? records.length === 1 : hasMoved,
+    ...series,
+    Follows: own ? current.length === 1 : hasMoved,
     OtherNodeKeys: [...separate.map(nodeOf), ...silentNodeIds]
-      .filter((id) => !left.includes(id))
-      .map(nodeKeyOf),
-    OtherDataKeys: records.filter((one) => one !== own).map(dataKeyOf),
-    LeftNodeKeys: left.map(nodeKeyOf),
-    ...(own?.wasReplicated && { WasReplicated: true }),
+      .map(nodeKeyOf)
+      .filter((key) => !series.LeftNodeKeys.includes(key)),
     MovedNodeKeys: others
       .filter(({ Copy }) => Copy === 'outdated')
       .map(nodeOf)
       .map(nodeKeyOf),
-    Abandoned: abandoned.filter(isOwn).map(({ nodeId, succession }) => ({
-      NodeKey: nodeKeyOf(nodeId),
-      UntilMs: succession?.untilMs ?? 0,
-    })),
   };
 }

@@ -20,11 +20,12 @@ export function drainForecast(
       : Stops.some(({ Service }) => one.Services.includes(Service)));
   return [
     ...stopLines(preview),
-    ...locations.map((one) =>
-      stays(one)
-        ? stayingLine(one, false)
-        : `volume ${one.Volume} moves to another node: keep ${hostname} running until the drain has finished`,
-    ),
+    ...locations.map((one) => {
+      if (stays(one)) return stayingLine(one, false);
+      return one.LacksDestination
+        ? noDestinationLine(one)
+        : `volume ${one.Volume} moves to another node: keep ${hostname} running until the drain has finished`;
+    }),
     ...drainLines(Loss?.Inventory ?? { Items: [] }, { hostname, locations }),
     ...(Warning ? [Warning] : []),
   ];
@@ -35,6 +36,16 @@ export function stopLines({ Hostname, Stops = [] }: NodePreviewJson): string[] {
   return Stops.map(({ Service, Cause }) =>
     printable(`service ${Service} stops on ${Hostname}, and no other node replaces it: ${Cause}`),
   );
+}
+
+/** Describes a separate copy that no other node can take. */
+export function noDestinationLine({ Volume, NodeName, Services }: VolumeLocationJson): string {
+  return `volume ${Volume} cannot move, because every other node has its own copy, so ${Services.join(', ')} keeps running on ${NodeName}: ${noDestinationRemedy(Volume, NodeName)}`;
+}
+
+/** The command applies once the node is drained. */
+export function noDestinationRemedy(volume: string, node: string): string {
+  return `add a node for the copy, or run "shoal volume use ${volume} --empty --from ${node}" to continue without its files`;
 }
 
 /** Returns why a drain leaves a volume on its node. */

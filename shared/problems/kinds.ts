@@ -205,7 +205,7 @@ const TABLE = {
     subject: 'service',
     severity: 'critical',
     condition:
-      "A task cannot start, because its local volume is on a node that is down or was removed. The problem is also reported if [`--keep-data`](local-volumes.md#carrying-data-over) has copied a volume's data to a new volume, but the task still mounts the old volume.",
+      "A task cannot start, because its local volume or host path is on a node that is down or was removed, or because its host path is on a drained node. The problem is also reported if [`--keep-data`](local-volumes.md#carrying-data-over) has copied a volume's data to a new volume, but the task still mounts the old volume.",
     delayMs: 0,
     remedy:
       'start the node again, or restore the newest backup on another node with "shoal backup restore BACKUP --replace --node NODE"',
@@ -214,7 +214,15 @@ const TABLE = {
     subject: 'service',
     severity: 'critical',
     condition:
-      'A task has started on a different node than the one that has its local volume, so the task runs without its data. Both nodes now have a volume with that name. The problem ends when you choose which copy to use with `shoal volume use`.',
+      'A task runs without data that it has written on another node. This happens after a choice such as `shoal.place-volume: prefer` or `x-copies`, or if a node was lost before it had reported the first write to a volume. The problem ends when you choose which copy to use with `shoal volume use`.',
+    delayMs: 0,
+    remedy: 'choose a copy with "shoal volume use VOLUME NODE"',
+  },
+  'copies-separate': {
+    subject: 'service',
+    severity: 'info',
+    condition:
+      'The replicas of a service should share one copy of a volume or a host path, but have written to [separate copies](local-volumes.md) on several nodes. Shoal keeps those copies, because it cannot merge them. The problem ends when you choose one copy, or set `x-copies: per-node`.',
     delayMs: 0,
     remedy: 'choose a copy with "shoal volume use VOLUME NODE"',
   },

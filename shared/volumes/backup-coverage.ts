@@ -1,5 +1,6 @@
 // Decides which volumes a schedule backs up. The leader acts on the result, and `shoal volume ls` shows it.
 
+import { lastBackupOf } from '../backups/last-backup.ts';
 import { parseBackupName } from '../backups/names.ts';
 import { clusterSeries, describeSeries, localSeries } from '../backups/series.ts';
 import { exclusionsOf, selectedVolumes, stacksOf } from '../backups/volume-selection.ts';
@@ -10,12 +11,11 @@ import type {
   VolumeBackupSettings,
   VolumeLocation,
 } from '../gen/shoal/v1/objects.ts';
-import { CopyState } from '../gen/shoal/v1/objects.ts';
 import { STACK_LABEL, VOLUME_BACKUP_LABEL } from '../labels/names.ts';
 import { isHostPath } from '../model/volume/bind-paths.ts';
 import { isDataMount } from '../model/volume/classify.ts';
 import { clusterMounts, sourceOfGroup } from '../model/volume/cluster-mounts.ts';
-import { isCurrentCopy, isLeftCopy } from '../model/volume/copy-records.ts';
+import { recordsByState } from '../model/volume/copy-records.ts';
 import { useOf, usesOfVolume } from '../model/volume/service-volumes.ts';
 import { nameBeforeSetAside } from '../model/volume/volume-name.ts';
 import { holdsNothing } from './holds-nothing.ts';
@@ -66,11 +66,7 @@ export function withCoverage(
       return { ...row, Users, Backup: { Omitted: 'outdated' } };
     const SinceMs = deletedAtMs.get(Name);
     const since = SinceMs === undefined ? {} : { SinceMs };
-    const byState = {
-      current: ownRecords.filter(isCurrentCopy),
-      left: ownRecords.filter(isLeftCopy),
-      abandoned: ownRecords.filter(({ state }) => state === CopyState.ABANDONED),
-    };
+    const byState = recordsByState(ownRecords);
     const Series =
       ID === ''
         ? { ...describeSeries(row, copies.get(Name) ?? [], byState, silent), ...since }
@@ -80,9 +76,11 @@ export function withCoverage(
     const { has } = Series
       ? localSeries(clusterId, Name, Series, stored)
       : clusterSeries(clusterId, Name, row.Labels, SinceMs);
-    const last = stored.findLast(has);
+    const last = Series
+      ? lastBackupOf({ volume: Name, series: Series }, stored)
+      : stored.findLast(has);
     // A volume that has lost its data is still backed up, so that the check for small backups reports the loss.
-    const isUnwritten = row.Unwritten === true && last === undefined;
+    const isUnwritten = row.Unwritten === true && !stored.some(has);
     const omission = omissionOf({ ...row, Users }, facts.settings, {
       isNamed: named.has(Name),
       isUnwritten,

@@ -10,7 +10,7 @@ export type InventoryItem = Readonly<{
   /** `unknown` if the node has not been able to report the content. It counts as data. */
   content: 'data' | 'unknown';
   /**
-   * - `current`: the recorded copy of its services, which can move with their tasks.
+   * - `current`: the recorded copy of its services. A volume can move with their tasks.
    * - `own`: in use on this node, without a record.
    * - `left`: its services continue with another copy.
    * - `set-aside`: the earlier content of a volume, which another copy has replaced.

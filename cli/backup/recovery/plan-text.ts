@@ -179,12 +179,12 @@ function warningsOf(plan: Plan): string[] {
 
 /** Returns the newest backup from a node on which a failover has left the volume's data. */
 function leftBehind(
-  { locations, leftCopies }: LostCluster,
+  { locations, formerCopies }: LostCluster,
   { name, nodeId, backups }: PlannedVolume,
 ): StoredBackup | undefined {
   const record = locations.find((one) => one.volume === name && one.nodeId === nodeId);
   const nodeKeys = record
-    ? leftCopiesAmong(leftCopies, record).map((one) => nodeKeyOf(one.nodeId))
+    ? leftCopiesAmong(formerCopies, record).map((one) => nodeKeyOf(one.nodeId))
     : [];
   return backups.find(({ nodeKey }) => nodeKeys.includes(nodeKey));
 }

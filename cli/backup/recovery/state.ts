@@ -8,7 +8,7 @@ import type {
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
-import { isCurrentCopy, isLeftCopy } from '../../../shared/model/volume/copy-records.ts';
+import { isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
 import { supersededCheck } from '../../../shared/volumes/retired-copies.ts';
 
 /** The objects of a cluster backup that a recovery plans with. */
@@ -20,8 +20,8 @@ export type LostCluster = Readonly<{
   volumes: readonly Volume[];
   /** The current copies of local volumes. */
   locations: readonly VolumeLocation[];
-  /** The copies that a failover has left. */
-  leftCopies: readonly VolumeLocation[];
+  /** The copies that the current ones have replaced. */
+  formerCopies: readonly VolumeLocation[];
 }>;
 
 export function lostCluster(objects: readonly StoreObject[]): LostCluster {
@@ -38,7 +38,7 @@ export function lostCluster(objects: readonly StoreObject[]): LostCluster {
     locations: records.filter(
       (one) => isCurrentCopy(one) && !isHostPath(one.volume) && !isRetired(one.volume, one.nodeId),
     ),
-    leftCopies: records.filter(isLeftCopy),
+    formerCopies: records.filter(({ succession }) => succession !== undefined),
   };
 }
 

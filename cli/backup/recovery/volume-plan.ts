@@ -1,7 +1,7 @@
 // Decides which stored backup each volume of a lost cluster is restored from, and which services wait for it.
 
-import { dataKeyOf, type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
-import { clusterSeries, localSeries } from '../../../shared/backups/series.ts';
+import { type NamedBackup, nodeKeyOf } from '../../../shared/backups/names.ts';
+import { clusterSeries, localSeries, recordedSeries } from '../../../shared/backups/series.ts';
 import type { VolumeSeriesJson } from '../../../shared/docker/api/volume-overview.ts';
 import {
   type Mount,
@@ -16,7 +16,11 @@ import {
   REPLICATED_DRIVER,
   sourceOfGroup,
 } from '../../../shared/model/volume/cluster-mounts.ts';
-import { boundServices, isBoundTo } from '../../../shared/model/volume/copy-records.ts';
+import {
+  boundServices,
+  isBoundTo,
+  recordsByState,
+} from '../../../shared/model/volume/copy-records.ts';
 import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
 import { UsageError } from '../../command-line/arguments.ts';
 import { type LostCluster, nodeName, serviceName } from './state.ts';
@@ -81,8 +85,10 @@ export function planVolumes(
       stored.filter(({ atMs }) => atMs === stateAtMs),
     );
     const [newest] = stored;
-    const claimSeries = (of: VolumeSeriesJson) =>
-      claim(localSeries(newest?.clusterId ?? '', name, of, stored).has);
+    const claimSeries = (of: VolumeSeriesJson) => {
+      const { has, isGivenUp } = localSeries(newest?.clusterId ?? '', name, of, stored);
+      return claim(has).filter((one) => !isGivenUp(one));
+    };
     let found = claimSeries(series);
     // The state does not show where the only copy of a volume was when it was last backed up.
     if (found.length === 0 && siblings.length === 0 && newest !== undefined)
@@ -156,23 +162,19 @@ export function volumeTitle({ nodes }: LostCluster, { name, nodeId }: PlannedVol
  * same run as the state. They show the copies that no service uses.
  */
 function describeLostSeries(
-  { locations }: LostCluster,
+  { locations, formerCopies }: LostCluster,
   { name, nodeId }: Copy,
   siblings: readonly Copy[],
   withState: readonly StoredBackup[],
 ): VolumeSeriesJson {
-  const records = locations.filter(({ volume }) => volume === name);
-  const own = records.find((record) => record.nodeId === nodeId);
+  const records = recordsByState(
+    [...locations, ...formerCopies].filter(({ volume }) => volume === name),
+  );
+  const own = records.current.find((record) => record.nodeId === nodeId);
   return {
-    NodeKey: nodeKeyOf(nodeId),
-    DataKey: own ? dataKeyOf(own) : '',
+    ...recordedSeries(nodeId, own, records),
     Follows: siblings.length === 0 && nodeId !== '',
     OtherNodeKeys: withState.filter(({ dataKey }) => dataKey === '').map(({ nodeKey }) => nodeKey),
-    OtherDataKeys: records.filter((record) => record !== own).map(dataKeyOf),
-    LeftNodeKeys: [],
-    MovedNodeKeys: [],
-    Abandoned: [],
-    ...(own?.wasReplicated && { WasReplicated: true }),
   };
 }
 

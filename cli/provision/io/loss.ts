@@ -11,6 +11,7 @@ import type { BackupSource } from '../../backup/io/backup-source.ts';
 import { readCoverage } from '../../backup/io/coverage.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { type LossPlan, planLoss } from '../lost-node.ts';
+import { writtenPaths } from '../removal.ts';
 import { previewRemoval } from './preview.ts';
 
 export type BackupOptions = Readonly<{
@@ -108,6 +109,9 @@ export async function readLoss(engine: Engine, node: NodeJson, backups: Backups)
   const members = service.length === 0 ? [] : await engine.get<TaskJson[]>('/tasks', { service });
   const [{ stored, targetError }, loss] = [listing, preview.loss];
   const tasks = [...own, ...members];
+  const pathLocations = await Promise.all(
+    writtenPaths(loss, own).map((volume) => readLocations(engine, { volume, node: node.ID })),
+  ).then((lists) => lists.flat());
   const doubts = [
     ...(loss?.Doubts ?? [
       'you lack the permission to list the data of hosts, so this list can be incomplete',
@@ -115,7 +119,7 @@ export async function readLoss(engine: Engine, node: NodeJson, backups: Backups)
     ...(targetError ? [`the backups cannot be read: ${targetError}`] : []),
   ];
   return {
-    ...planLoss({ node, nodes, loss, rows, locations, stored, tasks, services }),
+    ...planLoss({ node, nodes, loss, rows, locations, pathLocations, stored, tasks, services }),
     doubts,
     hasUnknownMounts: (loss?.Doubts.length ?? 0) > 0,
     targetError,

@@ -295,9 +295,12 @@ async function restore({ engine, backups }: Run, nodeId: string, loss: Loss): Pr
 async function recover(run: Run, old: NodeJson, nodeId: string, loss: Loss) {
   const { engine } = run;
   const single = loss.data.flatMap(({ kind, name }) => (kind === 'copy' ? name : []));
-  const waiting = (await readLocations(engine, { node: old.ID })).flatMap(
-    ({ Services, PerNode }) => (PerNode ? [] : Services),
-  );
+  const waiting = [
+    ...(await readLocations(engine, { node: old.ID })).flatMap(({ Services, PerNode }) =>
+      PerNode ? [] : Services,
+    ),
+    ...loss.data.flatMap(({ kind, users }) => (kind === 'path' ? users : [])),
+  ];
   const canStart: ServiceFilter = ({ ID, Spec }) =>
     loss.serviceIds.includes(ID) &&
     !waiting.includes(Spec.Name) &&
@@ -319,7 +322,7 @@ async function recover(run: Run, old: NodeJson, nodeId: string, loss: Loss) {
   const { Volumes } = await engine.get<VolumeOverviewJson>('/cluster/volumes?skipSizes=1');
   const names = [...loss.copied, ...copiesOn(Volumes, nodeId).map(({ Name }) => Name)];
   const left = [
-    ...loss.data.flatMap((one) => nextStepOf(one, nodeId)),
+    ...loss.data.flatMap((one) => nextStepOf(one, nodeId, old.ID)),
     ...imageErrors,
     ...stopped.map(stoppedText),
     ...(await awaitCopies(engine, { nodeId: old.ID, names, except: single }, DATA_MS)),
@@ -340,7 +343,7 @@ async function restoreImages({ engine, backups }: Run, services: readonly string
   return true;
 }
 
-function nextStepOf(data: PlannedData, nodeId: string): string[] {
+function nextStepOf(data: PlannedData, nodeId: string, oldId: string): string[] {
   const { name, outcome, kind, users, unrestored, namesake } = data;
   if (unrestored)
     return [
@@ -352,6 +355,10 @@ function nextStepOf(data: PlannedData, nodeId: string): string[] {
     ];
   if (users.length === 0) return [];
   const empty = `"shoal volume use ${name} --empty"`;
+  if (kind === 'path')
+    return [
+      `${users.join(', ')} waits for the host path ${name}. Restore its files on the new server, or create it empty there. Then run "shoal volume use ${name} ${nodeId} --from ${oldId}"`,
+    ];
   if (namesake)
     return [
       `volume ${name} has no backup of its own. To use the last backup with that name, run "shoal backup restore ${namesake.name} --replace --node ${nodeId}". To start without data, run ${empty}`,

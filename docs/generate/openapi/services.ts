@@ -59,6 +59,7 @@ export const SERVICES: Section = {
       ),
       'Canary?': string("The state or result of the latest update's canary."),
       'KilledTasks?': string('The tasks that were killed during recent scale-downs.'),
+      'OneCopy?': string('Set if one copy of the data keeps several replicas on one node.'),
       'FailedUpdate?': string('The version that new tasks get after a failed update.'),
       'Rebalancing?': string('What automatic rebalancing would move, or why it would not.'),
     }),

@@ -1,10 +1,8 @@
-import {
-  dataKeyOf,
-  type NamedBackup,
-  nodeKeyOf,
-  parseBackupName,
-} from '../../../shared/backups/names.ts';
+import { lastBackupOf } from '../../../shared/backups/last-backup.ts';
+import { type NamedBackup, nodeKeyOf, parseBackupName } from '../../../shared/backups/names.ts';
+import { recordedSeries } from '../../../shared/backups/series.ts';
 import type { VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import { recordsByState } from '../../../shared/model/volume/copy-records.ts';
 import { formerVolumes } from '../../../shared/volumes/retired-copies.ts';
 import type { ReadView } from '../../store/types.ts';
 import { deletionOf } from './locations/deletions.ts';
@@ -16,26 +14,23 @@ const parsedBackups = new WeakMap<
   ReadonlyMap<string | undefined, NamedBackup[]>
 >();
 
-/** Returns the last backup of a local volume's data in the schedule's target, also from before a rename. */
-export function lastBackupOf(
+/** Returns the last backup of a node's copy of a local volume in the schedule's target, also from before a rename. */
+export function lastScheduledBackup(
   view: ReadView,
-  location: Pick<VolumeLocation, 'id' | 'volume' | 'nodeId'>,
+  { volume, nodeId }: Pick<VolumeLocation, 'volume' | 'nodeId'>,
 ): NamedBackup | undefined {
   if (!view.cluster()?.spec?.backupSchedule?.target) return undefined;
-  const isOfLocation = ({ volume, dataKey, nodeKey }: NamedBackup) =>
-    volume === location.volume &&
-    (dataKey === '' ? nodeKey === nodeKeyOf(location.nodeId) : dataKey === dataKeyOf(location));
-  const former = formerVolumes(identityOf(view, location.volume));
-  const isOfFormer = ({ volume, dataKey, nodeKey }: NamedBackup) =>
-    former.some(
-      (copy) =>
-        copy.source === volume &&
-        (dataKey === '' ? copy.nodeIds.map(nodeKeyOf).includes(nodeKey) : dataKey === copy.dataKey),
-    );
-  return [...new Set([location.volume, ...former.map(({ source }) => source)])]
-    .flatMap((volume) => lastBackupsNamed(view, volume))
-    .filter((one) => isOfLocation(one) || isOfFormer(one))
-    .sort((a, b) => b.atMs - a.atMs)[0];
+  const former = formerVolumes(identityOf(view, volume)).map(({ source, dataKey, nodeIds }) => ({
+    volume: source,
+    dataKey,
+    nodeKeys: nodeIds.map(nodeKeyOf),
+  }));
+  const names = new Set([volume, ...former.map((one) => one.volume)]);
+  const backups = [...names].flatMap((name) => lastBackupsNamed(view, name));
+  if (backups.length === 0) return undefined;
+  const records = recordsByState(view.byKey('location', 'name', volume));
+  const own = records.current.find((one) => one.nodeId === nodeId);
+  return lastBackupOf({ volume, series: recordedSeries(nodeId, own, records), former }, backups);
 }
 
 /** Returns the last backups of the volumes with this name, on any node. Those of a deleted volume are omitted. */

@@ -82,7 +82,10 @@ export async function backUpVolumes(
     else errors.push(...problems.errors);
     for (const { row, series, backup } of added) {
       if (backup.hasShrunk) shrunk.push(backup.name);
-      last = last.filter((one) => !series.has(one)).concat(parseBackupName(backup.name) ?? []);
+      // Services can return to the data that a failover has left behind, so its last backup stays listed.
+      last = last
+        .filter((one) => !series.has(one) || series.isLeftBehind(one))
+        .concat(parseBackupName(backup.name) ?? []);
       try {
         // An incomplete group must not displace the last backups that have the same point in time.
         if (added.length === group.length) await backup.prune();

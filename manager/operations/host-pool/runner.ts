@@ -16,6 +16,7 @@ import {
 import { newId } from '../../../shared/ids.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { isLeftCopy } from '../../../shared/model/volume/copy-records.ts';
 import { newJoinSecret } from '../../../shared/pki/join-token.ts';
@@ -30,6 +31,7 @@ import {
 } from '../../model/loop/loop.ts';
 import { TaskScan } from '../../model/loop/task-scan.ts';
 import { isDown, isJoining } from '../../model/nodes/node-state.ts';
+import { mounters } from '../../model/volumes/locations/volume-set.ts';
 import { askContents } from '../../safety/ask-contents.ts';
 import { isReady as isReadyTask } from '../../safety/availability.ts';
 import { Blockers } from '../../safety/blockers.ts';
@@ -400,17 +402,22 @@ class PoolLoop implements LoopBody {
     if (last !== undefined)
       return `the node ${last.content === 'data' ? 'has' : 'can have'} the only copy of ${itemText(last)}`;
     if (this.#hasVolumes(node.id)) return 'the node has a volume';
+    const path = store
+      .byKey('location', 'node', node.id)
+      .find((copy) => isHostPath(copy.volume) && mounters(store, copy).length > 0);
+    if (path !== undefined) return `a service is tied to the host path ${path.volume} on the node`;
     return unknown ?? blockers.of(node, 'removal')?.reason;
   }
 
   /** Reports whether services depend on the node for a volume, even for an empty one. */
   #hasVolumes(nodeId: string): boolean {
     const { store } = this.#deps;
+    const isVolume = ({ volume }: Readonly<{ volume: string }>) => !isHostPath(volume);
     return (
       store.countByKey('claim', 'node', nodeId) > 0 ||
       store.countByKey('volume', 'copy', nodeId) > 0 ||
-      store.countByKey('location', 'node', nodeId) > 0 ||
-      store.byKey('location', 'formerNode', nodeId).some(isLeftCopy)
+      store.byKey('location', 'node', nodeId).some(isVolume) ||
+      store.byKey('location', 'formerNode', nodeId).filter(isVolume).some(isLeftCopy)
     );
   }
 

@@ -13,6 +13,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Operation } from '../../../shared/gen/shoal/v1/operations.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { noDestinationRemedy } from '../../../shared/maintenance/drain-text.ts';
 import { isInProgress, isOpen, phaseOf, recordIn } from '../../../shared/maintenance/plan.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { replacementProgress } from '../../../shared/model/volume/replacement.ts';
@@ -110,7 +111,8 @@ function drainOperations(view: ReadView, node: Node, canRead: CanRead): Operatio
     (task) => isListed(view, task) && !isTerminal(task.status?.state ?? TaskState.NEW),
   );
   const volumes = listVolumeLocations(view, { volume: '', nodeId: node.id }).flatMap(
-    ({ isLeaving, location }) => (isLeaving && location) || [],
+    ({ isLeaving, location, lacksDestination }) =>
+      isLeaving && location ? { ...location, lacksDestination } : [],
   );
   if (tasks.length + volumes.length === 0) return [];
   const ownTasks = tasks.filter((task) => canRead('task', task));
@@ -120,6 +122,11 @@ function drainOperations(view: ReadView, node: Node, canRead: CanRead): Operatio
     ...(ownVolumes.length > 0 ? [counted(ownVolumes.length, 'volume')] : []),
   ];
   const [obstacle = ''] = [
+    ...ownVolumes.flatMap(({ volume, nodeName, lacksDestination }) =>
+      lacksDestination
+        ? `volume ${volume} cannot move, because every other node has its own copy: ${noDestinationRemedy(volume, nodeName)}`
+        : [],
+    ),
     ...ownVolumes.flatMap(({ volume, move }) =>
       move?.problem ? `volume ${volume} cannot move yet: ${move.problem}` : [],
     ),

@@ -10,10 +10,11 @@ import {
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { dataText } from '../../../shared/model/volume/left-data.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { displayName } from '../../model/find.ts';
 import { nameOf } from '../../model/volumes/locations/bindings.ts';
-import { placedLocations } from '../../model/volumes/locations/placed.ts';
+import { hostPathsOf, placedLocations } from '../../model/volumes/locations/placed.ts';
 import { isActive, isPinned, setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { restartsInPlace } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -73,6 +74,9 @@ function stopsOf(view: ReadView, node: Node, fit: LossFit | undefined): ServiceS
     if (task.slot === 0) return 'it is a global service';
     const found = setOfTask(view, service, task);
     const set = found && placedLocations(found).length > 0 ? found : undefined;
+    const paths = set ? hostPathsOf(set).map(({ volume }) => volume) : [];
+    if (paths.length > 0)
+      return `it waits for ${paths.map(dataText).join(' and ')}, which Shoal does not move. "shoal status" then shows how to continue on another node`;
     if (set?.policy === 'require') return 'its volumes must stay (shoal.place-volume: require)';
     if (isPinned(view, set ?? { members: [{ service }] }, node.id))
       return 'the cluster has no other node that its placement allows';

@@ -183,6 +183,8 @@ export type ExplanationJson = Readonly<{
   Canary?: string;
   /** Describes the tasks that were killed during recent scale-downs. */
   KilledTasks?: string;
+  /** Set if one copy of the service's data keeps several replicas on one node. It includes the remedy. */
+  OneCopy?: string;
   /** The version that new tasks get after a failed update. */
   FailedUpdate?: string;
   /** The memory that one task is expected to use, and where that figure comes from. */

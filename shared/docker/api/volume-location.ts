@@ -11,8 +11,10 @@ export type VolumeLocationJson = Readonly<{
   CopyID: string;
   /** The services that use the volume or move with it. */
   Services: readonly string[];
-  /** Set if the replicas have a separate copy on each node, so that they do not wait for this one. */
+  /** Set if the replicas have a separate copy on each node, and do not wait for this one. */
   PerNode?: true;
+  /** Set if the copy moves with its tasks, but every other node that they can use has a separate copy with its name. */
+  LacksDestination?: true;
   /** `prefer`, `follow` or `require`. */
   Policy: string;
   /** Why the tasks wait for a lost node. Empty if they do not. */

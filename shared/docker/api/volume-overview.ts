@@ -54,6 +54,8 @@ export type VolumeSeriesJson = Readonly<{
     NodeKey: string;
     /** Unix time in milliseconds. */
     UntilMs: Integer;
+    /** Set if services have returned to the data that this copy had replaced. It is the time of that failover. */
+    SinceMs?: Integer;
   }>[];
 }>;
 

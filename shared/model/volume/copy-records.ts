@@ -11,6 +11,17 @@ export function isLeftCopy({ state }: VolumeLocation): boolean {
   return state === CopyState.LEFT;
 }
 
+/** Returns the records that describe a series of backups, by their state. */
+export function recordsByState(
+  records: readonly VolumeLocation[],
+): Readonly<Record<'current' | 'left' | 'abandoned', VolumeLocation[]>> {
+  return {
+    current: records.filter(isCurrentCopy),
+    left: records.filter(isLeftCopy),
+    abandoned: records.filter(({ state }) => state === CopyState.ABANDONED),
+  };
+}
+
 /** Reports whether the node of a copy has yet to check, mark or discard it. */
 export function awaitsNode({ state }: VolumeLocation): boolean {
   return (

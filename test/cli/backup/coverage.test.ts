@@ -27,7 +27,7 @@ const RECORD = VolumeLocation.fromPartial({
   id: 'blog_db',
   volume: 'blog_db',
   nodeId: 'h2',
-  services: ['blog_web'],
+  bindings: [{ service: 'blog_web', slot: 1 }],
 });
 const SERVICE = serviceFixture({
   spec: {

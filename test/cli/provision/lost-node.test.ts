@@ -25,6 +25,7 @@ const Series = {
   OtherNodeKeys: [],
   OtherDataKeys: [],
   LeftNodeKeys: [],
+  Abandoned: [],
 };
 const row = (LastAtMs?: number) => ({
   Name: 'data',
@@ -33,6 +34,7 @@ const row = (LastAtMs?: number) => ({
 });
 const backup = (volume: string, atMs: number, nodeKey = 'n2') => ({
   name: `b${atMs}`,
+  clusterId: 'c',
   volume,
   nodeKey,
   dataKey: '',
@@ -148,6 +150,14 @@ test('the backup of a deleted volume with the same name is named, but not restor
   const [data] = plan({ ...DATA, rows, stored: [backup('data', 1000)] }).data;
   t.like(data, { outcome: 'no-backup', backup: undefined, namesake: { name: 'b1000' } });
   t.regex(data?.line ?? '', /no backup of its own, and is not restored. .* has the backup b1000/);
+});
+
+test('a service that waits for a host path is named with it', (t) => {
+  const pathLocations = [location('/srv/db')];
+  t.like(plan({ loss: answer('path', '/srv/db', '/srv/old'), pathLocations }).data, [
+    { name: '/srv/db', outcome: 'given-up', users: ['db'] },
+    { name: '/srv/old', users: { length: 0 } },
+  ]);
 });
 
 test('unagreed() finds further data, another outcome and an older backup', (t) => {

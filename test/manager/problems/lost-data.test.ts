@@ -40,7 +40,13 @@ async function remedyWith(peerNodeId: string, labels: Record<string, string>, su
     service: [service, serviceOf('y')],
     task: [task],
     location: Object.entries({ x: 'a', y: peerNodeId }).map(([id, nodeId]) =>
-      VolumeLocation.fromPartial({ id, volume: id, nodeId, nodeName: nodeId, services: [id] }),
+      VolumeLocation.fromPartial({
+        id,
+        volume: id,
+        nodeId,
+        nodeName: nodeId,
+        bindings: [{ service: id, slot: 1 }],
+      }),
     ),
   });
   const facts = partialFake<Facts>({ view: store, nowMs: 0, active: () => undefined });

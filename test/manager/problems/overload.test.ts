@@ -20,6 +20,13 @@ test('the remedy for tasks that do not help fits the metric', (t) => {
   t.regex(remedyOf(list), /", and check that the workers take jobs/);
 });
 
+test('another node is no remedy while one copy keeps the replicas together', (t) => {
+  const remedyOf = (reason: string) =>
+    overloaded(scaling(reason), serviceWith({ 'autoscale.cpu': '1' }), () => 'one copy').remedy;
+  t.deepEqual(['no-room', 'no-cpu'].map(remedyOf), ['one copy', 'one copy']);
+  t.regex(remedyOf('at-max') ?? '', /--max 6/);
+});
+
 test('the remedy for a route that is down at the maximum starts with the maximum', (t) => {
   const service = serviceWith({ 'autoscale.latency': '1s' });
   t.regex(capacityRemedy(scaling('at-max'), service) ?? '', /--max 6".*service logs/);

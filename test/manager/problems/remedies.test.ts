@@ -217,6 +217,9 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'maintenance-stalled': plan('reboot', 'paused'),
   'data-unavailable': 'real hosts',
   'data-left-behind': 'real hosts',
+  'copies-separate': {
+    notRun: 'It needs the copies of an earlier release. data.test.ts applies its commands.',
+  },
   'quorum-at-risk': 'real hosts',
   'no-quorum': 'real hosts',
   'reboot-overdue': { notRun: 'It reboots a host, as test/e2e/maintenance.test.ts does.' },

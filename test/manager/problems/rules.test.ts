@@ -336,7 +336,12 @@ test('members on one node are a problem while another node could run one of them
     service: [pinned, movable],
     task: [pinned, movable].map((one) => taskOf(one, { id: one.id, nodeId: 'h1', ...RUNNING })),
     location: [
-      VolumeLocation.fromPartial({ id: 'data', volume: 'data', nodeId: 'h1', services: ['b'] }),
+      VolumeLocation.fromPartial({
+        id: 'data',
+        volume: 'data',
+        nodeId: 'h1',
+        bindings: [{ service: 'b', slot: 1 }],
+      }),
     ],
   });
   t.is(await after(HOUR), '');

@@ -2,6 +2,7 @@
 
 import test from 'ava';
 import { serverLossJson } from '../../../agent/api/engine/routes/operations.ts';
+import { slotData } from '../../../manager/model/volumes/locations/slot-volumes.ts';
 import { nodeLossesOf, serverLossOf } from '../../../manager/problems/server-loss.ts';
 import { SOCKET_CALLER } from '../../../shared/access/caller.ts';
 import { serverLossLines } from '../../../shared/dashboard/server-loss-text.ts';
@@ -14,17 +15,20 @@ import {
   type Service,
   TaskState,
   Volume,
-  VolumeLocation,
+  type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { RaftMember } from '../../../shared/gen/shoal/v1/peer.ts';
 import {
   AVAILABILITY_GROUP_LABEL,
+  LIFECYCLE_LABEL,
   PARTITION_LABEL,
+  PLACE_COPIES_LABEL,
   PLACE_VOLUME_LABEL,
   PUBLIC_ADDRESS_LABEL,
   STACK_LABEL,
 } from '../../../shared/labels/names.ts';
 import { FEATURES } from '../../../shared/version-gates/table.ts';
+import { copyOf } from '../../support/copies.ts';
 import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../support/objects.ts';
 import { askServerLoss, lossSourceOf } from '../../support/server-loss.ts';
 import { storeFixture } from '../../support/store.ts';
@@ -105,7 +109,24 @@ type State = Partial<{
   resolved: string;
   /** The manager that does not respond to the leader. */
   silent: string;
+  /** Replaces the records of the tasks' copies. */
+  copies: readonly VolumeLocation[];
+  /** The paths that node a has on a file server. */
+  remote: string[];
 }>;
+
+/** Returns the records that the assignments of a service's tasks have written. */
+function copiesOfTasks([one, nodes]: Placed): VolumeLocation[] {
+  const uses = [...nodes].flatMap((nodeId, at) =>
+    nodeId === '-'
+      ? []
+      : slotData(one, one.spec?.task, at + 1).map(({ name }) => ({ name, nodeId, slot: at + 1 })),
+  );
+  return [...Map.groupBy(uses, ({ name, nodeId }) => `${name} ${nodeId}`).values()].flatMap(
+    (all) =>
+      all[0] ? copyOf(all[0].name, all[0].nodeId, { [one.id]: all.map(({ slot }) => slot) }) : [],
+  );
+}
 
 async function storeOf(placed: readonly Placed[], state: State = {}) {
   const { managers = 'abc', down, cluster, size = [1, 1], holders = '', published = 'abc' } = state;
@@ -139,6 +160,7 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
             contents: { storage: [...(storage[id] ?? [])] },
             peers: { lookups },
           }),
+          ...(id === 'a' && state.remote && { fileServers: { paths: state.remote } }),
           images: { unpublished: holders.includes(id) ? [IMAGE] : [] },
         },
         ...(published.includes(id) && {
@@ -153,12 +175,13 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
     ),
     volume: [replicated('safe', ['a', 'b']), replicated('degraded', ['b'])],
     location: [
-      ['idle', 'b'],
-      ['gone', 'removed'],
-      ['slot-3', 'c'],
-    ].map(([volume = '', nodeId = '']) =>
-      VolumeLocation.fromPartial({ id: volume, volume, nodeId, services: ['db'] }),
-    ),
+      ...[
+        ['idle', 'b', 1] as const,
+        ['gone', 'removed', 1] as const,
+        ['slot-3', 'c', 3] as const,
+      ].map(([volume, nodeId, slot]) => copyOf(volume, nodeId, { db: [slot] })),
+      ...(state.copies ?? placed.flatMap(copiesOfTasks)),
+    ],
     autoscaling: placed.flatMap(([{ id }]) =>
       size
         ? Autoscaling.fromPartial({
@@ -269,7 +292,13 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a node of an earlier version', [client(), PG], /^It is unknown .*a can have further data .*has not seen all of its lookups/, { held: null }],
   ['an unreachable manager', [service('web', 'a')], /^Losing a would stop web, .*\n.*"shoal doctor" on c,/, { silent: 'c' }],
   ['an unreachable manager beside two replicas', [service('web', 'ab')], /^It is unknown .*no quorum/, { silent: 'c' }],
-  ['the volume of a slot that was scaled away', [service('db', 'b', data('pg-{{.Task.Slot}}'))], /Losing a would lose data that has no backup \(pg-2\)/, { held: [{ kind: 'volume', name: 'pg-2', content: 'data' }] }],
+  ['the volume of a slot that was scaled away', [service('db', 'b', data('pg-{{.Task.Slot}}'))], /Losing a would lose data that has no backup \(pg-2\)/, { held: [{ kind: 'volume', name: 'pg-2', content: 'data' }], copies: [copyOf('pg-2', 'a', { db: [2] })] }],
+  ['replicas that share one copy', [service('web', 'aa', { ...data('media'), labels: { [PLACE_COPIES_LABEL]: 'one' } })], /^Losing a would stop web, .*\(media\)\.\n.*add "x-replicate: true"/, { copies: [copyOf('media', 'a', { web: [1, 2] })] }],
+  ['replicas that share one copy by default', [service('web', 'aa', { ...data('media'), labels: { [LIFECYCLE_LABEL]: 'compose' } })], /\n.*"x-copies: one" on volume media, and then again with "x-replicate: true"/, { copies: [copyOf('media', 'a', { web: [1, 2] })] }],
+  ['replicas with separate copies', [service('web', 'ab', data('media'))], /^Losing a would lose .*each replica of web has its own data/s, { copies: [copyOf('media', 'a', { web: [1] }), copyOf('media', 'b', { web: [2] })] }],
+  ['the recorded host path of a stopped service', [service('db', '', data('/srv/db'))], /^Losing a would stop db, and lose .*\(\/srv\/db\)/, { held: [{ kind: 'path', name: '/srv/db', content: 'data' }], copies: [copyOf('/srv/db', 'a', { db: [1] })] }],
+  ['a host path that its service has left', [service('db', 'b', data('/srv/db'))], /^Losing a would lose data .*\nLosing b would stop db, /, { held: [{ kind: 'path', name: '/srv/db', content: 'data', service: 'db' }], copies: [copyOf('/srv/db', 'b', { db: [1] })] }],
+  ['a host path on a file server', [service('web', 'a', data('/mnt/nfs/files'))], /^It is unknown .*where \/mnt\/nfs\/files is stored\.$/, { remote: ['/mnt/nfs'], copies: [] }],
   ['files outside of mounts', [service('web', 'a')], /^Losing a would lose data that has no backup \(\/store in web\)\.\n.*mount a named volume/, { held: [{ kind: 'files', name: '/store', content: 'data', service: 'web' }] }],
   ['a container that cannot be searched', [service('web', 'a')], /^It is unknown .*web could not be searched/, { held: [{ kind: 'files', name: '/', content: 'unknown', service: 'web' }] }],
   ['an anonymous volume with content', [service('web', 'a')], /^Losing a would lose .*an anonymous volume in web/, { held: [{ kind: 'anonymous', name: 'f00', content: 'data', service: 'web' }] }],
@@ -391,7 +420,9 @@ test('the reasons have codes, and a node that cannot be asked is one', async (t)
 
 test('the past tasks of a removed node leave no unknown data', async (t) => {
   // The node x is not in the cluster.
-  const text = await report([service('web', 'ax', data('/srv/files'))]);
+  const text = await report([service('web', 'ax', data('/srv/files'))], {
+    copies: [copyOf('/srv/files', 'a', { web: [1] })],
+  });
   t.regex(text, /^Losing a /);
   t.notRegex(text, /node that was removed/);
 });

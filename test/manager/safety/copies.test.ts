@@ -13,6 +13,7 @@ import {
   VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { formerCopy } from '../../support/copies.ts';
 import { clusterFixture, serviceFixture, taskOf } from '../../support/objects.ts';
 import {
   bind,
@@ -37,7 +38,7 @@ const locationOf = (name: string, nodeId: string, fields: LocationFields = {}) =
     volume: name,
     nodeId,
     nodeName: nodeId,
-    services: ['db'],
+    bindings: [{ service: 'db', slot: 1 }],
     ...fields,
   });
 const identityOf = (identity: NonNullable<LocationFields['identity']>) =>
@@ -159,15 +160,12 @@ test("a prune keeps a service's data, also of a removed slot and on the node tha
   t.deepEqual(keepers({}), []);
   t.deepEqual(keepers({ service }), ['h1', 'h2', 'h3'], 'no location is recorded');
   t.deepEqual(keepers({ service, location: [locationOf('data', 'h1')] }), ['h1']);
-  const moved = locationOf('data', 'h1', { left: [{ nodeId: 'h2' }] });
-  t.deepEqual(keepers({ service, location: [moved] }), ['h1', 'h2']);
-  t.deepEqual(keepers({ location: [moved] }), []);
-  const ofReplica = { ...moved, services: [], replicaServices: ['db'] };
-  t.deepEqual(keepers({ service, location: [ofReplica] }), ['h1', 'h2']);
+  const moved = [locationOf('data', 'h1'), formerCopy(locationOf('data', 'h1'), 'h2')];
+  t.deepEqual(keepers({ service, location: moved }), ['h1', 'h2']);
+  t.deepEqual(keepers({ location: moved }), []);
   const scaledDown = [serviceWith([volume('data-{{.Task.Slot}}')], replicas(1))];
-  t.deepEqual(keepers({ service: scaledDown, location: [locationOf('data-3', 'h3')] }, 'data-3'), [
-    'h3',
-  ]);
+  const location = [locationOf('data-3', 'h3', { bindings: [{ service: 'db', slot: 3 }] })];
+  t.deepEqual(keepers({ service: scaledDown, location }, 'data-3'), ['h3']);
 });
 
 test('a prune keeps the content that a replacement has set aside, unless it belonged to a service', (t) => {
@@ -194,7 +192,7 @@ test('a prune keeps both ends of a copy while its release is in progress', (t) =
 test('a prune keeps the copy on which a replica has run, while its service mounts the volume', (t) => {
   const location = [
     locationOf('data', 'h1'),
-    identityOf({ name: 'data', holders: [{ serviceId: 'db', nodeId: 'h3' }] }),
+    locationOf('data', 'h3', { id: 'idle', bindings: [{ service: 'db', slot: 0 }] }),
   ];
   const kept = (...mounts: Mount[]) => keepers({ location, service: [serviceWith(mounts)] });
   t.deepEqual(kept(volume('log'), volume('data')), ['h1', 'h3']);

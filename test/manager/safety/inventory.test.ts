@@ -49,7 +49,12 @@ async function storeOf({
     ? [serviceFixture({ spec: { name: 'web', labels, task: { container: { mounts: [mount] } } } })]
     : [];
   const tasks = services.map((one) => taskOf(one, { nodeId: 'a', status: { state } }));
-  const record = { id: 'l', volume: 'files', nodeId: home ?? '', services: ['web'] };
+  const record = {
+    id: 'l',
+    volume: mount?.source ?? '',
+    nodeId: home ?? '',
+    bindings: [{ service: 'web', slot: 1 }],
+  };
   const location = home ? [VolumeLocation.fromPartial(record)] : [];
   const { store } = await storeFixture({ node: [node], service: services, task: tasks, location });
   return { store, tasks };
@@ -76,6 +81,9 @@ const ROWS: readonly (readonly [string, World, string[]])[] = [
   ['a deleted volume of a finished task', { held: [], mount: FILES, state: TaskState.COMPLETE }, []],
   ['a volume of a node without a report', { mount: FILES, state: TaskState.COMPLETE }, ['volume files unknown own web']],
   ['a host path', { held: [PATH], mount: BIND }, ['path /srv/files data own web']],
+  ['a recorded host path', { held: [PATH], mount: BIND, home: 'a' }, ['path /srv/files data current web']],
+  ['a recorded host path of a lost node', { held: [], mount: BIND, home: 'a', state: TaskState.REJECTED, isDown: true }, ['path /srv/files unknown current web']],
+  ['a host path that its service has left', { held: [PATH], mount: BIND, home: 'b', state: TaskState.COMPLETE }, ['path /srv/files data left web']],
   ['a host path of a removed service', { held: [PATH] }, ['path /srv/files data unused web']],
   ['a host path on a file server', { held: [{ ...PATH, content: 'disposable' }], mount: BIND }, []],
 ];

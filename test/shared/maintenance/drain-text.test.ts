@@ -18,6 +18,11 @@ const CASES: readonly [title: string, locations: VolumeLocationJson[], line: Reg
   ['a volume without services', [location({ Services: [] })], /stays on h2, because no service/],
   ['a volume that must stay', [location({ Policy: 'require' })], /stays on h2 .*: db$/],
   ['the volume of a service that stops', [location({ Services: ['pinned'] })], /stays .*: pinned$/],
+  [
+    'a separate copy without a destination',
+    [location({ LacksDestination: true })],
+    /cannot move, .* "shoal volume use data --empty --from h2"/,
+  ],
   ['the only copy of replicas', [location({ PerNode: true })], /data moves/],
   [
     'one of several copies',

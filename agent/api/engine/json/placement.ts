@@ -30,6 +30,7 @@ export function explanationJson(explained: ExplainServiceResponse) {
     MoreTasks: explained.moreTasks,
     ...(explained.expectedSize !== undefined && { ExpectedSize: explained.expectedSize }),
     ...(explained.canary !== undefined && { Canary: explained.canary }),
+    ...(explained.oneCopy !== undefined && { OneCopy: explained.oneCopy }),
     ...(explained.killedTasks !== undefined && { KilledTasks: explained.killedTasks }),
     ...(explained.failedUpdate !== undefined && { FailedUpdate: explained.failedUpdate }),
     ...(explained.rebalancing !== '' && { Rebalancing: explained.rebalancing }),

@@ -22,6 +22,7 @@ export function volumeLocationJson(status: LocationStatus): VolumeLocationJson {
     CopyID: location.copyId,
     Services: status.services,
     ...(status.isPerNode && { PerNode: true }),
+    ...(status.lacksDestination && { LacksDestination: true }),
     Policy: status.policy,
     Waiting: status.waiting,
     LeftOn: leftCopiesAmong(status.formerCopies, location).map(({ nodeName }) => nodeName),

@@ -13,6 +13,8 @@ import { POOL_HOST_LABEL, PUBLIC_ADDRESS_LABEL } from '../../../../shared/labels
 import { checkLabels } from '../../../../shared/model/labels.ts';
 import { isPublicAddressLabel } from '../../../../shared/model/node/public-addresses.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
+import { dataText } from '../../../../shared/model/volume/left-data.ts';
 import { shoalVersionOf } from '../../../../shared/version-gates/support.ts';
 import { VERSION_GATES } from '../../../../shared/version-gates/table.ts';
 import { isLastCopy, itemText } from '../../../../shared/volumes/inventory.ts';
@@ -142,8 +144,9 @@ function checkNoData(view: ReadView, { id, spec }: Node): void {
     const [member] = set.members;
     if (location.nodeId !== id || member === undefined || lossReason(view, set) === undefined)
       continue;
+    const remedy = isHostPath(location.volume) ? 'copy the files off it' : 'drain it';
     throw precondition(
-      `node ${id} has the only current copy of volume ${location.volume}, which service ${nameOf(member.service)} uses: start the node and drain it, or remove it with --force`,
+      `node ${id} has the only current copy of ${dataText(location.volume)}, which service ${nameOf(member.service)} uses: start the node and ${remedy}, or remove it with --force`,
     );
   }
 }

@@ -22,6 +22,7 @@ import { killsText, recentKills } from '../../../model/services/killed-tasks.ts'
 import { isRebalancingOff } from '../../../model/services/rebalance-labels.ts';
 import { claimId, claimObstacle } from '../../../model/volumes/claims.ts';
 import { moveText } from '../../../model/volumes/locations/placed.ts';
+import { oneCopyLimit } from '../../../model/volumes/locations/service-copies.ts';
 import { hasDataMounts } from '../../../model/volumes/locations/slot-volumes.ts';
 import { setOfTask } from '../../../model/volumes/locations/volume-set.ts';
 import { describeFallback } from '../../../safety/working-version.ts';
@@ -87,6 +88,7 @@ export function explainService(
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
     expectedSize: explainSize(task, cluster.sizes, store.get('autoscaling', service.id)?.size),
     canary: explainCanary(store, service),
+    oneCopy: oneCopyLimit(store, service),
     killedTasks: kills && killsText(kills),
     failedUpdate: failedUpdateText(store, service),
     rebalancing: explainRebalancing(

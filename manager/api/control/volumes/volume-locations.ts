@@ -21,7 +21,7 @@ import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
-import { lastBackupOf } from '../../../model/volumes/last-backups.ts';
+import { lastScheduledBackup } from '../../../model/volumes/last-backups.ts';
 import {
   isLoose,
   nameOf,
@@ -31,7 +31,7 @@ import {
 import { currentCopies, formerCopies } from '../../../model/volumes/locations/copies.ts';
 import { deletingNodes, deletingText } from '../../../model/volumes/locations/deletions.ts';
 import { identityOf, identityRecord } from '../../../model/volumes/locations/identity.ts';
-import { needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
+import { lacksDestination, needOf, sourceObstacle } from '../../../model/volumes/locations/need.ts';
 import { hostPathsOf, placedLocations } from '../../../model/volumes/locations/placed.ts';
 import { CopyDraft, locationActions } from '../../../model/volumes/locations/records.ts';
 import {
@@ -260,10 +260,11 @@ function statusOf(view: ReadView, location: VolumeLocation): LocationStatus {
   const problem = isLeaving && !location.move && sourceObstacle(view, placedLocations(set));
   const spread = replicaUsers(view, location);
   const services = [...set.members.map(({ service }) => service), ...spread];
-  const backup = lastBackupOf(view, location);
+  const backup = lastScheduledBackup(view, location);
   return {
     ...(backup && { lastBackup: backup.name }),
-    ...(spread.length > 0 && { isPerNode: true }),
+    ...(spread.length > 0 && set.policy === 'prefer' && { isPerNode: true }),
+    ...(lacksDestination(view, set) && { lacksDestination: true }),
     location: problem ? { ...location, move: LocationMove.fromPartial({ problem }) } : location,
     services: [...new Set(services.map(nameOf))].sort(),
     policy: set.members.length === 0 && spread[0] ? policyOf(spread[0]) : set.policy,

@@ -1,5 +1,6 @@
 import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { isDown, isLeaving } from '../../nodes/node-state.ts';
+import { isDown, isLeaving, takesNewTasks } from '../../nodes/node-state.ts';
+import { canRunOn, isSpare } from './bindings.ts';
 import type { LocationView } from './copies.ts';
 import { hostPathsOf, leavesForReboot, placedLocations } from './placed.ts';
 import { activeTasks, isPinned, type VolumeSet } from './volume-set.ts';
@@ -34,6 +35,25 @@ export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
       !active.some(({ id }) => id === fallbackFor),
   );
   return isStuck ? 'capacity' : undefined;
+}
+
+/** Reports whether a drain would move a set, but each node that could run it has a separate copy of one of its volumes. */
+export function lacksDestination(view: LocationView, set: VolumeSet): boolean {
+  if (set.members.length === 0 || set.policy === 'require' || hostPathsOf(set).length > 0)
+    return false;
+  const placed = placedLocations(set);
+  const rivals = placed
+    .flatMap(({ volume }) => view.byKey('location', 'volume', volume))
+    .filter((one) => !placed.some(({ id }) => id === one.id) && !isSpare(view, one));
+  if (rivals.length === 0) return false;
+  const taken = new Set(rivals.map(({ nodeId }) => nodeId));
+  const usable = [...view.all('node')].filter(
+    (node) =>
+      node.id !== placed[0]?.nodeId &&
+      takesNewTasks(node) &&
+      set.members.every(({ service }) => canRunOn(view, service, node.id)),
+  );
+  return usable.length > 0 && usable.every(({ id }) => taken.has(id));
 }
 
 /** Returns why the nodes of the records cannot send their data. */

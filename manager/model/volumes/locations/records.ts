@@ -153,8 +153,11 @@ export class CopyDraft {
     const nodeName = to.nodeId && hostnameOf(this.#view, to.nodeId);
     const arrival = isMoved ? { isArriving: true, moveError: '' } : { isArriving: false };
     const next = this.update(copy, { ...to, nodeName, ...arrival });
+    const left = this.get(`former:${copy.volume}:${to.nodeId}`);
+    const sinceMs = left && left.state !== CopyState.OUTDATED ? left.meta?.createdAtMs : 0;
     this.#returnTo(copy.volume, to.nodeId);
-    if (previous.nodeId !== to.nodeId || ending === 'abandon') this.#end(previous, ending, next);
+    if (previous.nodeId !== to.nodeId || ending === 'abandon')
+      this.#end(previous, ending, next, sinceMs);
     return next;
   }
 
@@ -182,11 +185,11 @@ export class CopyDraft {
       this.#changed.set(former.id, { ...former, state: next });
       return;
     }
-    const { currentId = '' } = succession ?? {};
+    const { currentId = '', sinceMs = 0 } = succession ?? {};
     const untilMs = this.#nowMs;
     const id = `abandoned:${volume}:${nodeId}:${untilMs}`;
     const { nodeName } = former;
-    const fields = { id, volume, nodeId, nodeName, succession: { currentId, untilMs } };
+    const fields = { id, volume, nodeId, nodeName, succession: { currentId, untilMs, sinceMs } };
     this.#changed.set(id, VolumeLocation.fromPartial({ ...fields, state: next }));
     const abandoned = this.all(volume)
       .filter((one) => one.state === next && one.succession?.currentId === currentId)
@@ -199,14 +202,15 @@ export class CopyDraft {
     for (const { id } of [copy, ...this.formerOf(copy)]) this.#changed.set(id, undefined);
   }
 
-  /** Writes the record of a copy that `next` has replaced. */
-  #end(previous: VolumeLocation, ending: Ending, next: VolumeLocation): void {
+  /** Writes the record of a copy that `next` has replaced. `sinceMs` is when tasks had left the copy to which they return. */
+  #end(previous: VolumeLocation, ending: Ending, next: VolumeLocation, sinceMs = 0): void {
     const { volume, nodeId, nodeName, copyId } = previous;
     if (nodeId === '') return;
     const sequences = this.formerOf(next).map(({ succession }) => succession?.sequence ?? 0);
     const succession = {
       currentId: next.id,
       ...(ending === 'leave' && { sequence: Math.max(0, ...sequences) + 1 }),
+      ...(ending === 'abandon' && { sinceMs }),
       ...(ending === 'move' && { movedTo: next.nodeName }),
     };
     const id = `former:${volume}:${nodeId}`;

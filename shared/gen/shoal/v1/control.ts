@@ -128,7 +128,11 @@ export interface ExplainServiceResponse {
     | string
     | undefined;
   /** The memory that one task is expected to use, and where that figure comes from. */
-  expectedSize?: string | undefined;
+  expectedSize?:
+    | string
+    | undefined;
+  /** Set if one copy of the service's data keeps several replicas on one node. It includes the remedy. */
+  oneCopy?: string | undefined;
 }
 
 export interface NodeVerdict {
@@ -788,6 +792,7 @@ function createBaseExplainServiceResponse(): ExplainServiceResponse {
     killedTasks: undefined,
     failedUpdate: undefined,
     expectedSize: undefined,
+    oneCopy: undefined,
   };
 }
 
@@ -822,6 +827,9 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     }
     if (message.expectedSize !== undefined) {
       writer.uint32(242).string(message.expectedSize);
+    }
+    if (message.oneCopy !== undefined) {
+      writer.uint32(250).string(message.oneCopy);
     }
     return writer;
   },
@@ -919,6 +927,14 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
             message.expectedSize = reader.string();
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.oneCopy = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -946,6 +962,7 @@ export const ExplainServiceResponse: MessageFns<ExplainServiceResponse> = {
     message.killedTasks = object.killedTasks ?? undefined;
     message.failedUpdate = object.failedUpdate ?? undefined;
     message.expectedSize = object.expectedSize ?? undefined;
+    message.oneCopy = object.oneCopy ?? undefined;
     return message;
   },
 };

@@ -33,7 +33,7 @@ export interface LocationStatus {
   toNodeName: string;
   /** The earlier names of the volume, whose series of backups it continues. */
   formerVolumes: string[];
-  /** True if the services' replicas have a separate copy on each node, so that they do not wait for this one. */
+  /** True if the services' replicas have a separate copy on each node, and do not wait for this one. */
   isPerNode?:
     | boolean
     | undefined;
@@ -43,6 +43,8 @@ export interface LocationStatus {
     | undefined;
   /** The copies that this one has replaced. */
   formerCopies: VolumeLocation[];
+  /** True if the copy moves with its tasks, but every other node that they can use has a separate copy with its name. */
+  lacksDestination?: boolean | undefined;
 }
 
 export interface ChangeVolumeLocationRequest {
@@ -256,6 +258,7 @@ function createBaseLocationStatus(): LocationStatus {
     isPerNode: undefined,
     lastBackup: undefined,
     formerCopies: [],
+    lacksDestination: undefined,
   };
 }
 
@@ -290,6 +293,9 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     }
     for (const v of message.formerCopies) {
       VolumeLocation.encode(v!, writer.uint32(82).fork()).join();
+    }
+    if (message.lacksDestination !== undefined) {
+      writer.uint32(88).bool(message.lacksDestination);
     }
     return writer;
   },
@@ -387,6 +393,14 @@ export const LocationStatus: MessageFns<LocationStatus> = {
             message.formerCopies.push(VolumeLocation.decode(reader, reader.uint32()));
             continue;
           }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.lacksDestination = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -416,6 +430,7 @@ export const LocationStatus: MessageFns<LocationStatus> = {
     message.isPerNode = object.isPerNode ?? undefined;
     message.lastBackup = object.lastBackup ?? undefined;
     message.formerCopies = object.formerCopies?.map((e) => VolumeLocation.fromPartial(e)) || [];
+    message.lacksDestination = object.lacksDestination ?? undefined;
     return message;
   },
 };

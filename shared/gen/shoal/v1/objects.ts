@@ -1673,6 +1673,8 @@ export interface Succession {
   movedTo: string;
   /** For an abandoned copy, when the operator has chosen. */
   untilMs: number;
+  /** For an abandoned copy, when it replaced the copy to which the operator has returned. 0 for any other choice. */
+  sinceMs: number;
 }
 
 /** What stays the same when data changes its name, its node, its driver or its number of replicas. */
@@ -15942,7 +15944,7 @@ export const SlotBinding: MessageFns<SlotBinding> = {
 };
 
 function createBaseSuccession(): Succession {
-  return { currentId: "", sequence: 0, movedTo: "", untilMs: 0 };
+  return { currentId: "", sequence: 0, movedTo: "", untilMs: 0, sinceMs: 0 };
 }
 
 export const Succession: MessageFns<Succession> = {
@@ -15958,6 +15960,9 @@ export const Succession: MessageFns<Succession> = {
     }
     if (message.untilMs !== 0) {
       writer.uint32(32).int64(message.untilMs);
+    }
+    if (message.sinceMs !== 0) {
+      writer.uint32(40).int64(message.sinceMs);
     }
     return writer;
   },
@@ -16007,6 +16012,14 @@ export const Succession: MessageFns<Succession> = {
             message.untilMs = longToNumber(reader.int64());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.sinceMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -16028,6 +16041,7 @@ export const Succession: MessageFns<Succession> = {
     message.sequence = object.sequence ?? 0;
     message.movedTo = object.movedTo ?? "";
     message.untilMs = object.untilMs ?? 0;
+    message.sinceMs = object.sinceMs ?? 0;
     return message;
   },
 };

@@ -16,11 +16,13 @@ import { collisionsOf } from '../../../../cli/backup/recovery/volume-placement.t
 import { hostPathsOf, planVolumes } from '../../../../cli/backup/recovery/volume-plan.ts';
 import { backupName, dataKeyOf, volumeStem } from '../../../../shared/backups/names.ts';
 import {
+  CopyState,
   Mount,
   TaskState,
   Volume,
   VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { formerCopy } from '../../../support/copies.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
 import type { MessageInitShape } from '../../../support/types.ts';
 
@@ -53,6 +55,7 @@ function stateOf(all: ReturnType<typeof service>[], more: Partial<LostCluster> =
     tasks: all.flatMap(({ tasks }) => tasks),
     volumes: [],
     locations: [],
+    formerCopies: [],
     ...more,
   };
 }
@@ -78,7 +81,7 @@ const record = (volume: string, node: string, user: string) =>
     id: `${volume}/${user}`,
     volume,
     nodeId: idOf(node),
-    services: [user],
+    bindings: [{ service: user, slot: 1 }],
   });
 
 /** Returns a backup of the volume `data` whose name identifies the record of a service. */
@@ -239,10 +242,24 @@ test('the plan warns if the backups of one task have different times, or a newer
   t.regex(textOf(file(3, 'data', 'h2')), /data of h1 is not restored from the newer \S+@h2/);
 });
 
+test('a replacement that was given up is not restored, although its backups are the newest', (t) => {
+  const current = record('data', 'h1', 'db');
+  const period = { sinceMs: 1.5 * DAY_MS, untilMs: 2.5 * DAY_MS };
+  const state = stateOf([service('db', { source: 'data' }, 'h1')], {
+    locations: [current],
+    formerCopies: [formerCopy(current, idOf('h2'), CopyState.ABANDONED, period)],
+  });
+  t.deepEqual(summary(state, [keyed(1, 'h1', 'db'), keyed(2, 'h2', 'db')]), [
+    'local data@h1 [db] h1/1',
+  ]);
+});
+
 test('the plan names the backup with the data that a failover left behind', (t) => {
-  const left = [{ nodeId: idOf('h1'), nodeName: 'h1' }];
-  const locations = [VolumeLocation.fromPartial({ ...record('data', 'h2', 'db'), left })];
-  const state = stateOf([service('db', { source: 'data' }, 'h2')], { locations });
+  const current = record('data', 'h2', 'db');
+  const state = stateOf([service('db', { source: 'data' }, 'h2')], {
+    locations: [current],
+    formerCopies: [formerCopy(current, idOf('h1'))],
+  });
   const [backup] = usableBackups([file(3)], undefined, 0);
   if (backup === undefined) return t.fail();
   const textOf = (...more: ReturnType<typeof file>[]) =>

@@ -8,6 +8,7 @@ import { uncompressedArchive } from '../../../../shared/backups/io/archive-compr
 import { backupName, parseBackupName, volumeStem } from '../../../../shared/backups/names.ts';
 import {
   BackupSchedule,
+  CopyState,
   NodeState,
   VolumeBackupSettings,
   VolumeLocation,
@@ -16,6 +17,7 @@ import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
 import { type NodeGet, VOLUME_REPORT_PATH } from '../../../../shared/volumes/node-report.ts';
+import { formerCopy } from '../../../support/copies.ts';
 import { clusterFixture, nodeFixture, serviceFixture } from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
 import { storeFixture } from '../../../support/store.ts';
@@ -203,11 +205,25 @@ test('another volume with the same name neither displaces backups nor makes them
 test('the backups of data that a failover left behind stay until a copy is chosen', async (t) => {
   const { backUp, stored } = target(undefined, 1);
   await backUp(movedTo('h1'));
-  const records = [record('h2', { left: [{ nodeId: 'h1', nodeName: 'h1' }] })];
+  const records = [record('h2'), formerCopy(record('h2'), 'h1')];
   for (let run = 0; run < 2; run++) await backUp(movedTo('h2', { records }));
   t.is(stored(), 'h1/1 h2/3');
   await backUp(movedTo('h2'));
   t.is(stored(), 'h2/4');
+});
+
+test('the backups of a replacement that was given up do not count', async (t) => {
+  const { backUp, stored } = target(undefined, 3);
+  for (let run = 0; run < 2; run++) await backUp(movedTo('h1'));
+  const failedOver = movedTo('h2', { records: [record('h2'), formerCopy(record('h2'), 'h1')] });
+  for (let run = 0; run < 2; run++) await backUp(failedOver);
+  t.is(summary((await backUp(failedOver)).last), 'h1/2 h2/5');
+  const period = { sinceMs: 2.5 * DAY_MS, untilMs: 5.5 * DAY_MS };
+  const records = [record('h1'), formerCopy(record('h1'), 'h2', CopyState.ABANDONED, period)];
+  t.is(summary((await backUp(movedTo('h1', { records }))).last), 'h1/6');
+  t.is(stored(), 'h1/1 h1/2 h2/4 h2/5 h1/6');
+  for (let run = 0; run < 2; run++) await backUp(movedTo('h1', { records }));
+  t.is(stored(), 'h2/5 h1/6 h1/7 h1/8');
 });
 
 test('all volumes or those of a stack are selected, with exclusions and modes', async (t) => {

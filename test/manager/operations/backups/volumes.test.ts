@@ -22,6 +22,7 @@ import {
   VOLUME_BACKUP_PATH,
 } from '../../../../shared/volumes/backup-stream.ts';
 import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
+import { formerCopy } from '../../../support/copies.ts';
 import { clusterFixture, nodeFixture } from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
 import { storeFixture } from '../../../support/store.ts';
@@ -86,9 +87,11 @@ test('scheduled backups skip the outdated and left-behind copies of a volume', a
     id: 'l',
     volume: 'data',
     nodeId: 'new',
-    left: [{ nodeId: 'lost', nodeName: 'lost' }],
   });
-  const { written, backUp } = await clusterOf(['old', 'lost', 'new', 'other'], [location]);
+  const { written, backUp } = await clusterOf(
+    ['old', 'lost', 'new', 'other'],
+    [location, formerCopy(location, 'lost')],
+  );
   const status = await backUp(async ({ nodeId }, path) =>
     path.startsWith(VOLUME_BACKUP_PATH) ? archiveOf(Readable.from([])) : reportOf(nodeId === 'old'),
   );

@@ -30,7 +30,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'a prune deletes the volume of a stopped service',
     edits: [
-      edit('safety/needed-copies.ts', 'usesOfCopy(view, volume, nodeId).length > 0 ||', ''),
+      edit('safety/needed-copies.ts', 'isUsed(view, volume, nodeId) ||', ''),
       edit('safety/needed-copies.ts', 'isOfService(view, volume, nodeId) ||', ''),
     ],
     violation: /are deleted/,
