@@ -152,7 +152,7 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
   const restore = isHostPath(volume)
     ? `copy its files to another node and run "shoal volume use ${volume} NODE${from}"`
     : 'restore a backup as "shoal status" describes';
-  return `${lossText(view, awaited)}: ${wait}${restore}, or start without the data with "shoal volume use ${volume} --empty${from}"`;
+  return `${lossText(view, awaited)}: ${wait}${restore}, or start without the data with "shoal volume use ${volume}${from} --empty"`;
 }
 
 /** Returns the flag with which a command selects a current copy, or an empty string if it is the only one. */
