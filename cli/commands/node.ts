@@ -98,7 +98,7 @@ const drain = command({
       change: (current) => ({ ...current.Spec, ...changes }),
     });
     const locations = await readLocations(engine, { node: ID });
-    const { drainLines, noDestinationLine, stayingLine, stopLines } = await import(
+    const { drainLines, noDestinationLine, stayingLine, stopLines, withoutRenamed } = await import(
       '../../shared/maintenance/drain-text.ts'
     );
     if (preview !== undefined) stopLines(preview).forEach(warn);
@@ -108,7 +108,7 @@ const drain = command({
       preview?.Loss?.Inventory !== undefined &&
       !Inventory.Unknown &&
       Inventory.Items.every(({ Name }) => Name !== volume);
-    for (const location of locations) {
+    for (const location of withoutRenamed(locations)) {
       if (location.PerNode && isEmpty(location.Volume)) continue;
       if (location.Move === undefined) printLine(stayingLine(location, keepsVolumes));
       else if (location.LacksDestination) warn(noDestinationLine(location));

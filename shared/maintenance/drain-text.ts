@@ -20,7 +20,7 @@ export function drainForecast(
       : Stops.some(({ Service }) => one.Services.includes(Service)));
   return [
     ...stopLines(preview),
-    ...locations.map((one) => {
+    ...withoutRenamed(locations).map((one) => {
       if (stays(one)) return stayingLine(one, false);
       return one.LacksDestination
         ? noDestinationLine(one)
@@ -36,6 +36,12 @@ export function stopLines({ Hostname, Stops = [] }: NodePreviewJson): string[] {
   return Stops.map(({ Service, Cause }) =>
     printable(`service ${Service} stops on ${Hostname}, and no other node replaces it: ${Cause}`),
   );
+}
+
+/** Omits the originals of `--keep-data`, whose data is now in another volume of the list. */
+export function withoutRenamed(locations: readonly VolumeLocationJson[]): VolumeLocationJson[] {
+  const former = new Set(locations.flatMap(({ FormerVolumes = [] }) => FormerVolumes));
+  return locations.filter(({ Volume, Services }) => Services.length > 0 || !former.has(Volume));
 }
 
 /** Describes a separate copy that no other node can take. */

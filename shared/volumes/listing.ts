@@ -74,18 +74,17 @@ function nodesText(copies: readonly VolumeRowJson[]): string {
     .join(', ');
 }
 
-/** The summary has the worst health, and the backup of the copy in use that has been without one for the longest time. */
+/** The summary has the worst health and the oldest last backup among the copies in use. */
 function summaryOf(first: VolumeRowJson, copies: readonly VolumeRowJson[]): VolumeRowJson {
   const { UsedBytes: _used, Unused: _unused, ...common } = first;
   const sizes = copies.flatMap(({ UsedBytes }) => UsedBytes ?? []);
+  const used = isIdle(first) ? copies : copies.filter((row) => !isIdle(row));
   const reported =
-    copies.find(({ Health }) => Health !== 'healthy') ?? copies.find(({ Message }) => Message);
+    used.find(({ Health }) => Health !== 'healthy') ?? used.find(({ Message }) => Message);
   const users = new Map(copies.flatMap(({ Users = [] }) => Users).map((one) => [one.Service, one]));
   const backupAtMs = ({ Backup }: VolumeRowJson) =>
     Backup?.Omitted === 'unwritten' ? Number.MAX_SAFE_INTEGER : (Backup?.LastAtMs ?? 0);
-  const [{ Backup } = first] = copies
-    .filter((row) => !isIdle(row))
-    .sort((a, b) => backupAtMs(a) - backupAtMs(b));
+  const [{ Backup } = first] = used.toSorted((a, b) => backupAtMs(a) - backupAtMs(b));
   return {
     ...common,
     ...(sizes.length > 0 && { UsedBytes: sum(sizes) }),

@@ -51,7 +51,7 @@ export function volumeOverview(
     ),
     ...reports.flatMap((report) => hostRows(report, records, left, isRetired)),
     ...locations
-      .filter((one) => isCurrentCopy(one) && !isHostPath(one.volume))
+      .filter((one) => (isCurrentCopy(one) || isLeftCopy(one)) && !isHostPath(one.volume))
       .filter(({ volume, nodeId }) => silent.has(nodeId) && !isRetired(volume, nodeId))
       .map(unreachableRow),
   ];
@@ -151,15 +151,16 @@ function copyState(
   return records.length === 0 ? undefined : 'not current';
 }
 
-/** Lists the current copy of a node that did not respond, so that no other copy is taken for it. */
-function unreachableRow({ volume, nodeId, nodeName }: VolumeLocation): VolumeRowJson {
+/** Lists a copy with data on a node that did not respond, so that no other copy is taken for the only one. */
+function unreachableRow(record: VolumeLocation): VolumeRowJson {
+  const { volume, nodeId, nodeName } = record;
   return {
     ID: '',
     Name: volume,
     Driver: 'local',
     Labels: {},
     Nodes: [{ ID: nodeId, Hostname: nodeName, Role: 'local' }],
-    Copy: 'current',
+    Copy: isLeftCopy(record) ? 'left behind' : 'current',
     Health: 'waiting',
     Message: 'its node does not respond',
   };

@@ -290,7 +290,8 @@ test.serial('a site that fails every request is critical after its third visitor
 
 test.serial('the remedies for a lost manager and its data work', async (t) => {
   const h1 = cluster.host(1);
-  const flags = '--constraint node.labels.data==yes --mount src=legacy,dst=/data';
+  const flags =
+    '--constraint node.labels.data==yes --mount src=legacy,dst=/data --label shoal.place-volume=prefer';
   await cluster.create(h1, 'legacy', flags, 'sh', '-c', 'date >/data/id; exec serve');
   await cluster.ok(h1, 'node update --label-add data=yes h3');
   await cluster.local('kill', '--host', 'h2');

@@ -1,8 +1,9 @@
 import type { Node, Service, Task, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
-import { hasCacheVolumes, isDataMount } from '../../../shared/model/volume/classify.ts';
+import { hasCacheVolumes, isDataMount, storageOf } from '../../../shared/model/volume/classify.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { expandedName } from '../../../shared/model/volume/expanded-name.ts';
+import { isOnFileServer } from '../../../shared/model/volume/file-servers.ts';
 import { unwrittenOn } from '../../../shared/model/volume/unwritten.ts';
 import { availabilityGroupOf } from '../services/availability-group.ts';
 import { placementOf } from '../services/placement-labels.ts';
@@ -29,16 +30,19 @@ export function hasDataBind(spec: TaskSpec | undefined): boolean {
 }
 
 /**
- * Like `hasDataOnNode`, but a volume that the task's node has reported as unwritten does not count as data. That report counts only
- * for a service with the Compose life cycle, and does not override the policy `require`.
+ * Like `hasDataOnNode`, but a host path on a file server does not count as data, and neither does a volume that the task's node has
+ * reported as unwritten. That report counts only for a service with the Compose life cycle, and does not override the policy `require`.
  */
 export function hasWrittenData(service: Service, task: Task, node: Node | undefined): boolean {
   const { spec, slot, localVolumes } = task;
   const { labels = {} } = service.spec ?? {};
   const usesReport = hasComposeLifecycle(labels) && placementOf(labels)?.volume !== 'require';
-  if (!usesReport || spec?.container === undefined || !node?.description?.unwritten)
-    return hasDataOnNode(service, spec);
-  const mounts = spec.container.mounts.filter(({ type, source }) => {
+  if (spec?.container === undefined) return hasDataOnNode(service, spec);
+  const mounts = spec.container.mounts.filter((mount) => {
+    const { type, source } = mount;
+    const storage = storageOf(mount);
+    if (storage.kind === 'path') return !isOnFileServer(node, storage.name);
+    if (!usesReport) return true;
     const name = (type === 'volume' && expandedName(service, source, slot)) || '';
     const copyId = localVolumes?.uses.find((use) => use.name === name)?.copyId;
     return unwrittenOn(node, name, copyId) === undefined;

@@ -5,6 +5,7 @@ import { lastScheduledBackup } from '../../../manager/model/volumes/last-backups
 import { lacksDestination } from '../../../manager/model/volumes/locations/need.ts';
 import { oneCopyLimit } from '../../../manager/model/volumes/locations/service-copies.ts';
 import { setOfLocation } from '../../../manager/model/volumes/locations/volume-set.ts';
+import { hasWrittenData } from '../../../manager/model/volumes/task-data.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import type { Facts, Finding } from '../../../manager/problems/finding.ts';
 import { dataUnavailable, pendingDataRemedy } from '../../../manager/problems/lost-data.ts';
@@ -185,6 +186,15 @@ test('a drain names a host path, and a separate copy for which no node is left',
     return copies.every((copy) => lacksDestination(store, setOfLocation(store, copy)));
   };
   t.deepEqual([await lacks('h1', 'h2'), await lacks('h1', 'h2', 'h3')], [false, true]);
+});
+
+test('a task with a host path waits for a reboot, unless the path is on a file server', async (t) => {
+  const waits = async (paths: string[]) => {
+    const nodes = reporting('h1', { fileServers: { paths } });
+    const { store, service, task } = await worldOf(waiting(PATH, { tasks: ['h1'], nodes }));
+    return task.every((one) => hasWrittenData(service, one, store.get('node', 'h1')));
+  };
+  t.deepEqual([await waits([]), await waits(['/srv'])], [true, false]);
 });
 
 test('the last backup is never that of a replacement which was given up', async (t) => {

@@ -15,6 +15,11 @@ const location = (fields: Partial<VolumeLocationJson>): VolumeLocationJson => ({
 
 const CASES: readonly [title: string, locations: VolumeLocationJson[], line: RegExp][] = [
   ['a volume that moves', [location({})], /data moves to another node/],
+  [
+    'a renamed volume once',
+    [location({ FormerVolumes: ['old'] }), location({ Volume: 'old', Services: [] })],
+    /data moves/,
+  ],
   ['a volume without services', [location({ Services: [] })], /stays on h2, because no service/],
   ['a volume that must stay', [location({ Policy: 'require' })], /stays on h2 .*: db$/],
   ['the volume of a service that stops', [location({ Services: ['pinned'] })], /stays .*: pinned$/],

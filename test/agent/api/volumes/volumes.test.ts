@@ -115,6 +115,7 @@ test('the overview distinguishes the current copy of a local volume from the oth
     'a (current), b (outdated), c (left behind), d (not current)',
   );
   t.regex(listed({ nodeId: 'e', nodeName: 'e' }), /^a \(not current\).*e \(current\)$/);
+  t.regex(listed({ nodeId: 'e', nodeName: 'e', state: CopyState.LEFT }), /e \(left behind\)$/);
   t.regex(listed({ nodeId: 'b', start: CopyStart.ADOPT }), /b \(current\)/);
   t.regex(listed({ nodeId: 'b', start: CopyStart.KEEP }), /b \(outdated\)/);
 });
