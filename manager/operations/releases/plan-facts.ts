@@ -30,9 +30,9 @@ import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
+import { serviceCopies } from './left-copies.ts';
 import type { Entry } from './plan.ts';
 import { versionsOf } from './restored-spec.ts';
-import { serviceCopies } from './service-copies.ts';
 import { isCopyKey, localSources, type StorageStates } from './sources.ts';
 
 type Rules = Readonly<{ storage: StorageStates; allowsEmpty: boolean; keepsData: boolean }>;

@@ -1,12 +1,16 @@
 // Explains how one copy of a service's data limits its replicas. The plan, autoscaling and the status share this text.
+import { PLACE_COPIES_LABEL } from '../../labels/names.ts';
+import { isHostPath } from './bind-paths.ts';
+import { isBindVolumeName } from './derived-volumes.ts';
+import { dataText } from './left-data.ts';
 
 /** A setting that keeps further replicas from running on the node with the data. */
 export type OneCopyObstacle = 'host-port' | 'anti-affinity' | 'reservations';
 
 export type OneCopyLimit = Readonly<{
   service: string;
-  /** Such as `volume shop_media`. */
-  data: string;
+  /** The name of the volume, or the host path. */
+  source: string;
   obstacle?: OneCopyObstacle | undefined;
 }>;
 
@@ -16,6 +20,11 @@ const CONSEQUENCES: Readonly<Record<OneCopyObstacle, string>> = {
   reservations: ', and no node has the capacity for all their reservations',
 };
 
-export function oneCopyText({ service, data, obstacle }: OneCopyLimit): string {
-  return `all replicas of ${service} run on the node that has ${data}${obstacle ? CONSEQUENCES[obstacle] : ''}. To spread them, keep the files on a file server or in object storage, or set "x-copies: per-node" if each node can have its own`;
+export function oneCopyText({ service, source, obstacle }: OneCopyLimit): string {
+  // A Compose file has no entry for the volume of a bind.
+  const isBind = isHostPath(source) || isBindVolumeName(source);
+  const choice = isBind
+    ? `the service label ${PLACE_COPIES_LABEL}=per-node`
+    : '"x-copies: per-node"';
+  return `all replicas of ${service} run on the node that has ${dataText(source)}${obstacle ? CONSEQUENCES[obstacle] : ''}. To spread them, keep the files on a file server or in object storage, or set ${choice} if each node can have its own`;
 }

@@ -39,7 +39,7 @@ export function oneCopyFindings({ before, after }: Transition, facts: Facts): Fi
       (tyingPlace(now, facts) === undefined &&
         !commonPlaces(now).some(({ storage }) => storage.name === data.name));
     const obstacle = obstacleOf(next, facts);
-    const fields = { service: next.name, data: { ...data, subpath: '' } };
+    const fields = { service: next.name, data };
     if (obstacle === undefined) return isNew ? [{ code: 'one-node', ...fields }] : [];
     const isWorse = isNew || obstacleOf(now, facts) !== obstacle || countOf(next) > countOf(now);
     return isWorse ? [{ code: 'replicas-cannot-fit', ...fields, obstacle }] : [];

@@ -144,9 +144,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'empty-replicas': ({ service, data }) =>
     `the replicas of ${service} on other nodes start without the data in ${storages(data)}, because each node has its own copy. To share one copy on one node, set the service label shoal.place-copies=one`,
   'replicas-cannot-fit': ({ service, data, obstacle }) =>
-    oneCopyText({ service, data: storageText(data), obstacle }),
-  'one-node': ({ service, data }) =>
-    oneCopyText({ service, data: storageText(data) }).replace(/^a/, 'A'),
+    oneCopyText({ service, source: data.name, obstacle }),
+  'one-node': ({ service, data }) => oneCopyText({ service, source: data.name }).replace(/^a/, 'A'),
   'image-with-data': ({ service, from, to, data }) =>
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
   'database-emptied': ({ service, image }) =>

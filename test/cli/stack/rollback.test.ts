@@ -66,7 +66,7 @@ test.serial(
     t.like(up, { code: 0, stdout: 'one_db scaled to 3\n' });
     t.regex(
       up.stderr,
-      /^Plan for stack one .*\nAll replicas of one_db run on the node that has volume single/,
+      /^Plan for stack one .*\nUpdate .*\nAll replicas of one_db run on the node that has volume single/,
     );
 
     await deploy('many', 'part-{{.Task.Slot}}', 'x', 3);

@@ -1,6 +1,5 @@
 // Lists the current copies that one service uses.
 import type { Service, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { dataText } from '../../../../shared/model/volume/left-data.ts';
 import { oneCopyText } from '../../../../shared/model/volume/one-copy-text.ts';
 import { isLoose, isSpread, nameOf } from './bindings.ts';
 import { byId, type LocationView } from './copies.ts';
@@ -50,5 +49,5 @@ export function copiesOfService(view: LocationView, service: Service): ServiceCo
 export function oneCopyLimit(view: LocationView, service: Service): string | undefined {
   if (hasOneSlot(service.spec)) return undefined;
   const shared = copiesOfService(view, service).find(({ isShared }) => isShared);
-  return shared && oneCopyText({ service: nameOf(service), data: dataText(shared.copy.volume) });
+  return shared && oneCopyText({ service: nameOf(service), source: shared.copy.volume });
 }

@@ -951,7 +951,7 @@ test('a placement group with one copy, without data or without new members is or
 
 test('the plan names the one node of replicas once', (t) => {
   const isNamed = (before: Services, after: Services, facts?: Facts) =>
-    /All replicas of shop_db run on the node that has .*x-copies: per-node/.test(
+    /All replicas of shop_db run on the node that has .*copies(: |=)per-node/.test(
       textOf(before, after, facts),
     );
   const two = (...volumes: string[]) => db(volumes, replicas(2));
