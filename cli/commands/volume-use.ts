@@ -56,9 +56,9 @@ export const use = command({
     for (const { ID, Volume, NodeID, NodeName, PerNode, Services } of changed) {
       const data = dataText(Volume);
       const old = before.find((one) => one.ID === ID && one.NodeID !== NodeID);
+      const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
+      const names = others.flatMap((one) => one.NodeName || []).join(', ');
       if (node && PerNode) {
-        const others = before.filter((one) => one.Volume === Volume && one.NodeID !== NodeID);
-        const names = others.map((one) => one.NodeName).join(', ');
         const now = `services use ${data} on ${NodeName}, and a replica moves there unless one already runs there`;
         printLine(names ? `${now}. The other copies remain on ${names}` : now);
         continue;
@@ -78,7 +78,8 @@ export const use = command({
         ? `services use ${data} on whichever node their tasks start, with the files that it has there`
         : `${data} starts empty`;
       const now = node ? `services use ${data} on ${NodeName}` : empty;
-      printLine(old?.NodeName ? `${now}; the previous copy remains on ${old.NodeName}` : now);
+      if (old?.NodeName) printLine(`${now}; the previous copy remains on ${old.NodeName}`);
+      else printLine(node && names ? `${now}. The other copies remain on ${names}` : now);
     }
     if (node) unchosenWarnings(before, changed).forEach(warn);
   },
