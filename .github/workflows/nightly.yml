@@ -25,6 +25,7 @@ jobs:
           - npm run sim:replication -- --from "$SEED" --seeds 1000
           - npm run chaos -- --seed "$SEED" --minutes 30
           - npm run chaos -- --seed "$SEED" --minutes 30 --operations
+          - npm run chores -- --from "$SEED" --seeds 30
           - npm run edits -- --from "$SEED" --seeds 40
           - npm run edits -- --mutants
           - npm run power-cuts -- --seed "$SEED"

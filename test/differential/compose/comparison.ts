@@ -1,16 +1,13 @@
 /** Compares projects on one dockerd and one Shoal cluster of three hosts. */
 
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../../shared/errors.ts';
-import { TestCluster } from '../../e2e/support/cluster.ts';
-import { clientEnvironment } from '../../support/docker-clients.ts';
 import { differences, matches, show } from '../support/differences.ts';
 import { readKnownDifferences } from '../support/known-differences.ts';
-import { CHECKOUT, DOCKERD } from '../support/reference.ts';
+import { CHECKOUT } from '../support/reference.ts';
+import { ComparedHosts } from './hosts.ts';
 import { LifeCycleRun } from './life-cycle.ts';
 import { composePlatform, type Platform, shoalPlatform } from './platform.ts';
 import { exclusiveResources, type Project, readProject } from './project.ts';
@@ -52,56 +49,32 @@ type Running = Readonly<{
 }>;
 
 export class Comparison {
-  readonly #work = mkdtempSync(join(tmpdir(), 'compose-'));
-  /** The client's copy of the projects. On Shoal's hosts, this directory is empty. */
-  readonly #projects = join(this.#work, 'projects');
-  /** dockerd's copy of the projects, which its host has at the same path as the client. */
-  readonly #reference = join(this.#work, 'reference');
-  readonly #docker: TestCluster;
-  readonly #shoal: TestCluster;
+  readonly #hosts: ComparedHosts;
   readonly #active = new Map<Promise<unknown>, readonly string[]>();
   #running: Running | undefined;
 
   /** `name` is the prefix of the two clusters' names, and has up to seven characters. */
   constructor(name: string) {
-    const env = {
-      ENGINE_CHECKOUT: CHECKOUT,
-      ENGINE_PROJECTS: this.#projects,
-    };
-    const reference = { ENGINE_DOCKERD: DOCKERD, ENGINE_PROJECTS_SOURCE: this.#reference };
-    this.#docker = new TestCluster(`${name}0`, { ...env, ...reference });
-    this.#shoal = new TestCluster(`${name}1`, env);
+    this.#hosts = new ComparedHosts(name, CHECKOUT);
   }
 
   /** Copies the projects, starts the hosts and loads the stand-in image. `timeoutS` ends a deployment that does not converge. */
   async start(directories: readonly string[], timeoutS = 240): Promise<void> {
-    const HOME = join(this.#projects, '.home');
-    mkdirSync(HOME, { recursive: true });
-    chmodSync(this.#work, 0o755);
-    execFileSync('cp', ['-a', ...directories, this.#projects]);
-    const env = {
-      ...clientEnvironment('current', join(HOME, '.docker')),
-      HOME,
-      HTTP_PROXY: 'http://127.0.0.1:9',
-      HTTPS_PROXY: 'http://127.0.0.1:9',
-    };
+    const hosts = this.#hosts;
+    const { env } = hosts;
+    execFileSync('cp', ['-a', ...directories, hosts.projects]);
     const projects: Project[] = [];
     for (const directory of directories) {
-      const copy = join(this.#projects, basename(directory));
+      const copy = join(hosts.projects, basename(directory));
       projects.push(adaptToMachine(await readProject(copy, env)));
     }
-    execFileSync('cp', ['-a', this.#projects, this.#reference]);
-    const { archive, probe } = buildStandIn(projects, join(this.#work, 'image'));
+    execFileSync('cp', ['-a', hosts.projects, hosts.reference]);
+    const { archive, probe } = buildStandIn(projects, join(hosts.work, 'image'));
 
-    // An interrupted run leaves its hosts behind.
-    await Promise.all([this.#docker.down(), this.#shoal.down()]);
-    const flags = ['--root', here('../support/host')];
-    const host = await this.#docker.alone('h1', ...flags);
-    await this.#shoal.up(3, 1, ...flags);
-    // With the default of 1 s, a busy machine can make a node miss its heartbeats.
-    await this.#shoal.ok(this.#shoal.host(1), 'swarm update --dispatcher-heartbeat 10s');
-    const docker = composePlatform(this.#docker, host, { env, timeoutS });
-    const shoal = shoalPlatform(this.#shoal, { env, timeoutS });
+    // With the default heartbeat of 1 s, a busy machine can make a node miss its heartbeats.
+    const host = await hosts.start(1, 10);
+    const docker = composePlatform(hosts.docker, host, { env, timeoutS });
+    const shoal = shoalPlatform(hosts.shoal, { env, timeoutS });
     const engines = [...docker.engines, ...shoal.engines];
     await Promise.all(engines.map((engine) => engine.ok(['load', '-q', '-i', archive])));
     // External networks come first, so that no other network takes their subnets.
@@ -132,14 +105,14 @@ export class Comparison {
     const docker = new LifeCycleRun(project, running.docker);
     const shoal = new LifeCycleRun(project, running.shoal);
     await Promise.all([docker.run(), shoal.run()]);
-    await this.#shoal.ready(this.#shoal.host(1), this.#shoal.hosts.length);
+    const cluster = this.#hosts.shoal;
+    await cluster.ready(cluster.host(1), cluster.hosts.length);
     const differences = differencesOf(project, docker.views, shoal.views);
     return { differences, reference: docker.views };
   }
 
-  async stop(): Promise<void> {
-    await Promise.all([this.#docker.down(), this.#shoal.down()]);
-    rmSync(this.#work, { recursive: true, force: true });
+  stop(): Promise<void> {
+    return this.#hosts.stop();
   }
 }
 

@@ -4,6 +4,7 @@
 # host's namespaces, before the engine starts.
 #   - The root file system becomes an overlay and /dev becomes a copy. Only writes to HOST_DIRECTORY reach the machine.
 #   - PROJECTS shows the content of SOURCE, or is empty without SOURCE.
+#   - If $ENGINE_DISK is set, that directory shows HOST_DIRECTORY/disk, so its content survives a restart of the host.
 #   - Packets to addresses outside SUBNET are rejected.
 set -eu
 directory=$1 subnet=$2 projects=$3 source=${4:-}
@@ -20,11 +21,17 @@ mount -t tmpfs tmpfs "$root/dev/shm"
 expose() { mkdir -p "$root${2:-$1}"; mount --bind "$1" "$root${2:-$1}"; }
 for path in /proc /sys /run /dev/pts; do mount --rbind "$path" "$root$path"; done
 expose "$directory"
+# deploy/mount-haproxy.sh can have mounted HAProxy there.
+! mountpoint -q /usr/local/sbin || expose /usr/local/sbin
 # An overlay does not include the file systems that are mounted below its lower directory.
 tests=$(realpath "$(dirname "$0")/../../../..")
 for path in "$ENGINE_CHECKOUT" "$tests" "$(realpath "$ENGINE_CHECKOUT/node_modules")" "${SHOAL_TEST_CACHE:-/var/cache/shoal}"; do
   [ "$(stat -c %m "$path")" = / ] || { expose "$path"; mount -o remount,bind,ro "$root$path"; }
 done
+if [ -n "${ENGINE_DISK:-}" ]; then
+  mkdir -p "$directory/disk"
+  expose "$directory/disk" "$ENGINE_DISK"
+fi
 if [ -n "$source" ]; then
   expose "$source" "$projects"
 else
