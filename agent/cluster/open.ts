@@ -66,7 +66,13 @@ type SavedMembership = Awaited<ReturnType<NodeStore['load']>> | DamagedFileError
 
 export function openCluster(context: DaemonContext) {
   provide(NODE_STORE, () => new NodeStore(context.paths.stateDir));
-  provide(MEMBERSHIP, () => createMembership(context));
+  // The steps of a shutdown run in reverse order, so this one follows those of the other subsystems.
+  let lastWork: Promise<void> | undefined;
+  context.lifetime.defer(() => lastWork);
+  const atExit = (work: Promise<void>) => {
+    lastWork = work;
+  };
+  provide(MEMBERSHIP, () => createMembership(context, atExit));
   return {
     imagePolicy: () => resolve(NODE_STORE).imagePolicy,
     addressRanges: {
@@ -127,7 +133,10 @@ async function resume(context: DaemonContext, saved: SavedMembership): Promise<N
   };
 }
 
-function createMembership(context: DaemonContext): NodeMembership {
+function createMembership(
+  context: DaemonContext,
+  atExit: (work: Promise<void>) => void,
+): NodeMembership {
   const { flags, paths, log } = context;
   const store = resolve(NODE_STORE);
   const trust = resolve(TRUST);
@@ -215,6 +224,7 @@ function createMembership(context: DaemonContext): NodeMembership {
           },
           onRemoved: () => membership.onRemoved(),
           restart: () => membership.restart(),
+          atExit,
         },
         record,
         identity,

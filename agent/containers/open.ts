@@ -157,6 +157,7 @@ type Context = OpenContext<
   | 'taskLogs'
   | 'volumeMounts'
   | 'volumes'
+  | 'writtenVolumes'
 >;
 
 /** Callbacks into higher-level subsystems, which this module cannot import. */
@@ -505,8 +506,12 @@ function registerStorage({ flags, paths, log }: Context): void {
         events.publish(volumeEvent(change));
         // Each run of a job can create and remove an anonymous volume.
         resolve(HOST_CONTENTS).wake({ isUrgent: !change.volume.anonymous });
+        resolve(UNWRITTEN_VOLUMES).wake();
       },
-      onMark: () => resolve(HOST_CONTENTS).wake({ isUrgent: true }),
+      onMark() {
+        resolve(HOST_CONTENTS).wake({ isUrgent: true });
+        resolve(UNWRITTEN_VOLUMES).wake();
+      },
     });
   });
   provide(
@@ -553,6 +558,7 @@ function registerStorage({ flags, paths, log }: Context): void {
     UNWRITTEN_VOLUMES,
     () =>
       new UnwrittenVolumes({
+        file: paths.writtenVolumes,
         volumes: resolve(VOLUMES),
         containers: () => resolve(RUNTIME).list(),
         clock,

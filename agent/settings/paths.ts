@@ -36,6 +36,7 @@ export function hostPaths(
     plugins: state('plugins'),
     serviceUsage: state('service-usage.json'),
     usedStorage: state('used-storage.json'),
+    writtenVolumes: state('written-volumes.json'),
     usageHistory: state('usage-history.json'),
     shippedBlobs: state('shipped'),
     signatures: state('signatures'),

@@ -59,12 +59,26 @@ export function fileSystemTypeOf(path: string): string | undefined {
   return mount && mountTable('self').findLast(({ point }) => point === mount.point)?.type;
 }
 
+/** Returns a path without the symbolic links that precede the first mount that can hang. */
+export function partlyResolved(path: string, mounts = hangableMounts()): string {
+  return resolve(path, mounts).path;
+}
+
 export function canHang(path: string): boolean {
   return hangableMountOf(path) !== undefined;
 }
 
-/** Resolves a path one component at a time. Returns the result, or the mount at which the walk had to stop. */
+/** Returns the resolved path, or the mount at which the resolution had to stop. */
 function walk(path: string, mounts: readonly HangableMount[]): string | HangableMount {
+  const resolved = resolve(path, mounts);
+  return resolved.mount ?? resolved.path;
+}
+
+/** Resolves a path one component at a time, and stops at a mount that can hang. */
+function resolve(
+  path: string,
+  mounts: readonly HangableMount[],
+): Readonly<{ path: string; mount?: HangableMount }> {
   let done = path.startsWith('/') ? '/' : process.cwd();
   const left = path.split('/');
   for (let links = 0; left.length > 0 && links <= MAX_LINKS; ) {
@@ -72,21 +86,22 @@ function walk(path: string, mounts: readonly HangableMount[]): string | Hangable
     if (mounts.some(({ point }) => contains(point, next))) {
       // The innermost mount is the likeliest to be the one that is accessed.
       const whole = join(next, ...left);
-      return mounts
+      const mount = mounts
         .filter(({ point }) => contains(point, whole) || contains(point, next))
         .reduce((outer, mount) => (mount.point.length < outer.point.length ? outer : mount));
+      return { path: whole, mount };
     }
     const target = linkTarget(next);
     if (target === undefined) done = next;
     // The links of a process can lead into another mount namespace, where their text does not apply.
-    else if (/^\/proc\/\d+\//.test(next)) return { id: next, point: next };
+    else if (/^\/proc\/\d+\//.test(next)) return { path: next, mount: { id: next, point: next } };
     else {
       links += 1;
       if (target.startsWith('/')) done = '/';
       left.unshift(...target.split('/'));
     }
   }
-  return done;
+  return { path: done };
 }
 
 function linkTarget(path: string): string | undefined {

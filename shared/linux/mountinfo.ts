@@ -11,6 +11,8 @@ export type MountEntry = Readonly<{
   /** The propagation tags, such as `shared:7`. */
   tags: readonly string[];
   type: string;
+  /** The device, the share, or the map of an automount. */
+  source: string;
   /** The comma-separated options of the file system. */
   superOptions: string;
 }>;
@@ -33,6 +35,7 @@ export function parseMountinfo(mountinfo: string): MountEntry[] {
         options,
         tags: fields.slice(6, separator),
         type: fields[separator + 1] ?? '',
+        source: fields[separator + 2] ?? '',
         superOptions: fields[separator + 3] ?? '',
       };
     });

@@ -1,7 +1,7 @@
 // Two nodes in one process that copy volumes with the real routes, file tool and leader's client, over mutual TLS.
 
 import { execFile } from 'node:child_process';
-import { mkdtemp } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Duplex, Readable, type Transform } from 'node:stream';
@@ -11,6 +11,7 @@ import type { Call } from '../../agent/api/http/http.ts';
 import { type VolumeCopyDeps, volumeCopyRoutes } from '../../agent/api/volumes/copy-routes.ts';
 import { VolumeSender } from '../../agent/api/volumes/io/volume-sender.ts';
 import type { Container, ContainerState } from '../../agent/containers/runtime/types.ts';
+import type { WatchLimits } from '../../agent/containers/volume/io/directory-watches.ts';
 import { LocalVolumes } from '../../agent/containers/volume/io/local-volumes.ts';
 import { kernelMounter } from '../../agent/containers/volume/io/mounter.ts';
 import { UnwrittenVolumes } from '../../agent/containers/volume/io/unwritten-volumes.ts';
@@ -61,11 +62,18 @@ export async function volumeNode(t: ExecutionContext, options: Options = {}, par
   const tool = new FileTool(await toolPath);
   const containers: Container[] = [];
   const space = { freeBytes: 1_000, keptBytes: 0, keptInodes: 0 };
-  const unwritten = new UnwrittenVolumes({
-    ...shared,
-    volumes,
-    containers: async () => containers,
-  });
+  const writeRecords = `${directory}.json`;
+  t.teardown(() => rm(writeRecords, { force: true }));
+  /** Returns the checker of a restarted daemon. */
+  const newUnwritten = (watchLimits?: WatchLimits) =>
+    new UnwrittenVolumes({
+      ...shared,
+      file: writeRecords,
+      volumes,
+      containers: async () => containers,
+      watchLimits,
+    });
+  const unwritten = newUnwritten();
   const claimed = new Set<string>();
   const copies = new VolumeCopies({
     ...shared,
@@ -78,7 +86,19 @@ export async function volumeNode(t: ExecutionContext, options: Options = {}, par
     isClaimed: (name) => claimed.has(name),
   });
   const sender = new VolumeSender({ ...shared, volumes, copies, tool, settleMs });
-  return { directory, volumes, tool, containers, space, copies, sender, clock, unwritten, claimed };
+  return {
+    directory,
+    volumes,
+    tool,
+    containers,
+    space,
+    copies,
+    sender,
+    clock,
+    unwritten,
+    newUnwritten,
+    claimed,
+  };
 }
 
 /** Returns nodes `a` and `b`, and a function that runs one pass of the volume `data` from `a` to `b`. */

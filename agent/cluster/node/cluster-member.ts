@@ -93,6 +93,8 @@ export type ClusterMemberDeps = Readonly<{
   publishLogs(change: LogSubscriptionChange): void;
   /** Reports changes of this host's volume drivers, routes, disk pressure and listening ports to the managers, until the signal aborts. */
   followHost(signal: AbortSignal): Promise<void>;
+  /** Reports the last writes to unwritten volumes when shoald stops. See `volume-reporter.ts`. */
+  volumeReport: Readonly<{ flush(): Promise<void>; continueAfterClose(): void }>;
   inbound: Pick<InboundMonitor, 'problem' | 'check' | 'run'>;
   /** Undefined unless the node is new. */
   admission: Admission | undefined;
@@ -441,7 +443,8 @@ export class ClusterMember implements Member {
   }
 
   async close(): Promise<void> {
-    const { session, dataPlane, loadReporter } = this.#deps;
+    const { session, dataPlane, loadReporter, volumeReport } = this.#deps;
+    await volumeReport.flush();
     this.#shutdown.abort();
     await this.#background;
     await loadReporter.close();
@@ -455,6 +458,7 @@ export class ClusterMember implements Member {
     await this.#takePreloaded()?.stop();
     await this.#manager?.stop();
     await this.#saving;
+    volumeReport.continueAfterClose();
   }
 
   /**

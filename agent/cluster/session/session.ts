@@ -91,6 +91,16 @@ export class AgentSession implements Session {
     this.#current?.send({ message: { $case: 'description', value: description } });
   }
 
+  /**
+   * Resolves when the managers have stored what the current description says about written volumes. It stays pending
+   * while there is no session.
+   */
+  confirmVolumes(): Promise<void> {
+    const confirmed = this.#reports.confirm();
+    this.#current?.wake();
+    return confirmed;
+  }
+
   applied(revision: number): void {
     if (revision === this.#applied) return;
     this.#applied = revision;

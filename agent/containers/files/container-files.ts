@@ -3,6 +3,10 @@ import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.
 import { isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { SCRATCH_DIRECTORIES } from '../../../shared/model/volume/classify.ts';
+import {
+  isScratchFile,
+  SKIPPED_DIRECTORIES,
+} from '../../../shared/model/volume/generated-files.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
 import { resolveDirectoryIn, runningUserFiles } from '../runtime/spec/io/user-files.ts';
@@ -11,7 +15,6 @@ import type { ContainerConfig, Runtime } from '../runtime/types.ts';
 import { emptyVolumesOf } from '../volume/io/empty-volumes.ts';
 import { type Change, parseChanges } from './changes.ts';
 import { absolutePath, baseName } from './container-path.ts';
-import { isScratchFile, SKIPPED_DIRECTORIES } from './generated-files.ts';
 import { parseImageSearch } from './image-search.ts';
 import type { ContainerLayers } from './io/container-layers.ts';
 import { syncContainerFiles } from './io/sync-files.ts';

@@ -1,6 +1,6 @@
 // Decides which files in a container's writable layer are data, and groups them by directory.
 import type { WrittenFilesJson } from '../../../shared/docker/api/written-files.ts';
-import { generatedAmong, type WrittenFile } from './generated-files.ts';
+import { generatedAmong, type WrittenFile } from '../../../shared/model/volume/generated-files.ts';
 
 /** Maximum number of directory entries that one search reads. */
 export const MAX_SEARCHED_ENTRIES = 10_000;

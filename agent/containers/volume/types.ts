@@ -1,4 +1,6 @@
+import type { UnwrittenVolume, WrittenVolume } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { VolumeOptions } from '../../../shared/model/volume/volume-options.ts';
+import type { Container } from '../runtime/types.ts';
 
 /** Identifies one physical copy of a volume whose location the managers track. Other volumes have no marks. */
 export type CopyMarks = Readonly<{
@@ -86,4 +88,19 @@ export interface VolumeMounts {
   mounted(): Promise<readonly string[]>;
   mount(name: string): Promise<void>;
   unmount(name: string): Promise<void>;
+}
+
+/** The volumes that can be unwritten, by state. A volume whose state is unknown is in neither list. */
+export type WriteReport = Readonly<{ unwritten: UnwrittenVolume[]; written: WrittenVolume[] }>;
+
+/** Notices the first write to each volume that can be unwritten. */
+export interface WriteTracker {
+  /** The last known states. Volumes without a name are omitted, because the managers have no record of them. */
+  readonly report: WriteReport;
+  /** Watches the volumes until the signal aborts, and calls `onReport` whenever the report changes. */
+  follow(onReport: () => void, signal: AbortSignal): Promise<void>;
+  /** Handles the creation or the start of a container, which can have brought other shipped files. */
+  prepared(container: Container): Promise<void>;
+  /** Resolves when the report includes all earlier writes of the containers. A volume that takes too long becomes unknown. */
+  settle(containers: readonly Container[]): Promise<void>;
 }

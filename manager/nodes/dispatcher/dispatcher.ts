@@ -365,6 +365,7 @@ export class Dispatcher {
         return;
       case 'description':
         if (session.hello !== undefined) session.receiveHello(session.hello.address, message.value);
+        this.#relay.recheck(session);
         this.#liveness.reportSoon(session);
         return;
       case 'samples':
@@ -417,6 +418,7 @@ export class Dispatcher {
       if (change.table !== 'node') continue;
       const session = this.#sessions.get(change.object.id);
       if (!isDown(change.object)) session?.isUp();
+      if (session) this.#relay.recheck(session);
       if (change.action === 'remove') this.#incarnations.forget(change.object.id);
       const own = session?.hello?.description?.incarnation;
       if (change.action === 'remove') session?.close(new NodeRemovedError(change.object.id));

@@ -31,6 +31,7 @@ import {
   RECONNECT_SPREADS,
   type SessionReport,
 } from './node-deadline.ts';
+import { storableDescription } from './stored-description.ts';
 
 /** An update to write to a node object. */
 export type NodeChange = Readonly<{
@@ -206,7 +207,12 @@ export class Liveness {
     for (const { node, seen, isUp } of nodes) {
       const host = { hostResponds: answers(node.id), maintenanceMs: allowedSilenceMs(node) };
       const { atMs, rule, timeoutAtMs } = nodeDeadline(seen, host, cluster, nowMs);
-      const change = evaluateNode(node, seen, { timeoutAtMs, periodMs, nowMs });
+      const change = evaluateNode(node, seen, {
+        timeoutAtMs,
+        periodMs,
+        nowMs,
+        format: view.format,
+      });
       if (change !== undefined) changes.push(change);
       if (timeoutAtMs > nowMs) {
         if (seen.departedAtMs === undefined) checkAt(this.#checkAtMs(timeoutAtMs, nowMs));
@@ -241,7 +247,12 @@ export class Liveness {
       if (node === undefined) continue;
       const seen = this.#seen(nodeId, nowMs);
       const { timeoutAtMs } = nodeDeadline(seen, SILENT_HOST, this.#cluster, nowMs);
-      const change = evaluateNode(node, seen, { timeoutAtMs, periodMs: this.#periodMs, nowMs });
+      const change = evaluateNode(node, seen, {
+        timeoutAtMs,
+        periodMs: this.#periodMs,
+        nowMs,
+        format: view.format,
+      });
       if (change !== undefined) changes.push(change);
       if (timeoutAtMs > nowMs || !isDown(node)) {
         nextCheckMs = Math.min(nextCheckMs, this.#checkAtMs(timeoutAtMs, nowMs));
@@ -414,7 +425,7 @@ export class Liveness {
 function evaluateNode(
   node: Node,
   seen: Seen,
-  at: { timeoutAtMs: number; periodMs: number; nowMs: number },
+  at: { timeoutAtMs: number; periodMs: number; nowMs: number; format: number },
 ): NodeChange | undefined {
   // This also covers a node whose session a manager of the previous release has accepted.
   const problem = nodeVersionProblem(seen.description);
@@ -432,12 +443,13 @@ function evaluateNode(
     return undefined;
   const address = seen.heard.session.address;
   const status: NodeStatus = { state: NodeState.READY, message: '', address };
-  const hasChanged =
-    seen.description !== undefined && !sameValue(seen.description, node.description);
+  const description = seen.description && storableDescription(seen.description, at.format);
+  const hasChanged = description !== undefined && !sameValue(description, node.description);
   // Share the store's copy of an equal description, so that later evaluations compare only references.
-  if (!hasChanged && seen.description !== undefined) seen.description = node.description;
+  if (!hasChanged && description && description === seen.description)
+    seen.description = node.description;
   if (!hasChanged && sameValue(status, node.status)) return undefined;
-  return { nodeId: node.id, status, description: hasChanged ? seen.description : undefined };
+  return { nodeId: node.id, status, description: hasChanged ? description : undefined };
 }
 
 function forgetStallsBefore(seen: Seen, heartbeatAtMs: number): void {

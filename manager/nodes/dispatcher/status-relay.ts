@@ -1,5 +1,5 @@
 import { backoffMs } from '../../../shared/async/backoff.ts';
-import { type Clock, sleep, sleepOrAbort } from '../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskStatusReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { TaskStatusBatch } from '../../../shared/gen/shoal/v1/peer.ts';
@@ -12,6 +12,7 @@ import { taskReason } from '../../../shared/reasons/read.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DispatcherSession } from './session.ts';
+import { hasStoredWrites } from './stored-description.ts';
 
 /**
  * Average interval between batches under sustained load. Each batch is a Raft entry on every manager's disk, and when
@@ -43,7 +44,10 @@ export type StatusRelayDeps = Readonly<{
 /** Maximum length of a status message or error. These can contain process output of any length. */
 const TEXT_MAX_CHARACTERS = 2_048;
 
-type Pending = { sequence: number; changes: Map<string, TaskStatusChange> };
+/** Maximum time for which statuses wait until their node's description is stored. */
+export const DESCRIPTION_WAIT_MS = 5_000;
+
+type Pending = { sequence: number; changes: Map<string, TaskStatusChange>; sinceMs: number };
 type SessionBatch = Readonly<{ session: DispatcherSession; pending: Pending }>;
 
 /**
@@ -60,7 +64,8 @@ export class StatusRelay {
   }
 
   add(session: DispatcherSession, report: TaskStatusReport): void {
-    const pending = this.#pending.get(session) ?? { sequence: 0, changes: new Map() };
+    const sinceMs = this.#deps.clock.monotonicMs();
+    const pending = this.#pending.get(session) ?? { sequence: 0, changes: new Map(), sinceMs };
     pending.sequence = Math.max(pending.sequence, report.sequence);
     for (const change of report.changes) {
       if (change.status !== undefined) pending.changes.set(change.taskId, truncated(change));
@@ -75,6 +80,11 @@ export class StatusRelay {
     this.#wakeup.notify();
   }
 
+  /** Continues with the statuses that wait for a node's description. Call it when the reported or the stored one changes. */
+  recheck(session: DispatcherSession): void {
+    if (this.#pending.has(session)) this.#wakeup.notify();
+  }
+
   /** Drops the unsent statuses of a session. The agent reports them again in its next session. */
   forget(session: DispatcherSession): void {
     this.#pending.delete(session);
@@ -83,6 +93,8 @@ export class StatusRelay {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, random, log } = this.#deps;
     let failures = 0;
+    let alarm: Timer | undefined;
+    signal.addEventListener('abort', () => alarm?.cancel(), { once: true });
     let nextAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
       await this.#wakeup.wait(signal);
@@ -96,7 +108,11 @@ export class StatusRelay {
         taken.push(...this.#take());
         await this.#relay(taken, signal);
         failures = 0;
-        if (this.#pending.size > 0) this.#wakeup.notify();
+        alarm?.cancel();
+        if (this.#pending.entries().some(([session, pending]) => this.#isDue(session, pending)))
+          this.#wakeup.notify();
+        else if (this.#pending.size > 0)
+          alarm = clock.after(RETRY.lastMs, () => this.#wakeup.notify());
       } catch (error) {
         if (signal.aborted) return;
         this.#requeue(taken);
@@ -117,6 +133,7 @@ export class StatusRelay {
     const taken: SessionBatch[] = [];
     let count = 0;
     for (const [session, pending] of this.#pending) {
+      if (!this.#isDue(session, pending)) continue;
       count += pending.changes.size;
       // Exceeding the limit would cost a second Raft entry for the few remaining statuses.
       if (count > BATCH_MAX_CHANGES && taken.length > 0) break;
@@ -126,12 +143,26 @@ export class StatusRelay {
     return taken;
   }
 
+  /**
+   * Reports whether a session's statuses can be sent. The managers replace a task when they learn of its exit, so they must
+   * know before then what it has written. The node's description reaches the leader separately, in a liveness digest.
+   */
+  #isDue({ nodeId, hello }: DispatcherSession, { sinceMs }: Pending): boolean {
+    const { view, clock } = this.#deps;
+    const isLate = clock.monotonicMs() >= sinceMs + DESCRIPTION_WAIT_MS;
+    return isLate || hasStoredWrites(view, nodeId, hello?.description);
+  }
+
   #requeue(taken: readonly SessionBatch[]): void {
     for (const { session, pending } of taken) {
       if (session.isClosed) continue;
       const newer = this.#pending.get(session);
       const changes = new Map([...pending.changes, ...(newer?.changes ?? [])]);
-      this.#pending.set(session, { sequence: newer?.sequence ?? pending.sequence, changes });
+      this.#pending.set(session, {
+        ...pending,
+        sequence: newer?.sequence ?? pending.sequence,
+        changes,
+      });
     }
   }
 

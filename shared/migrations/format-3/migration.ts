@@ -1,11 +1,12 @@
 import type { Migration } from '../types.ts';
 import { VOLUME_COPIES } from './copies/regrouping.ts';
+import { NODE_REPORTS } from './node-reports.ts';
 
 /** Gives each copy of a volume its own record, and binds each slot to the copies that it uses. */
 export const FORMAT_3: Migration = {
   format: 3,
   store: {
-    conversions: [],
     regrouping: VOLUME_COPIES,
+    conversions: [NODE_REPORTS],
   },
 };

@@ -105,7 +105,8 @@ export const GENERATED_DIRECTORIES: readonly string[] = [
 /** Images declare volumes at these paths so that they can run with a read-only root file system. */
 const TEMPORARY_TARGETS = ['/tmp', '/var/tmp', '/run', '/var/run', '/var/cache/nginx'];
 /** Matches the types of network file systems, whose content is the same on every host. */
-const REMOTE_TYPE = /^(fuse\.)?(nfs|cifs|smb|ceph|glusterfs)/;
+const REMOTE_TYPE =
+  /^(fuse\.)?(nfs|cifs|smb|ceph|glusterfs|lustre|beegfs|gpfs|juicefs|sshfs|s3fs|gcsfuse)/;
 
 export const isRemoteFileSystem = (type: string): boolean => REMOTE_TYPE.test(type);
 

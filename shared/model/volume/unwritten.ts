@@ -1,10 +1,5 @@
-// A volume that a deployment has derived from a bind or from an image's `VOLUME` is data only once a task has written to it.
-import {
-  type Node,
-  type TaskSpec,
-  TaskState,
-  type UnwrittenVolume,
-} from '../../gen/shoal/v1/objects.ts';
+// A volume that a deployment has derived from a bind, an anonymous volume or an image's `VOLUME` is data only once a task has written to it.
+import type { Node, TaskSpec, UnwrittenVolume } from '../../gen/shoal/v1/objects.ts';
 import { volumeKindOf } from './service-volumes.ts';
 
 /**
@@ -34,11 +29,6 @@ export function isWrittenOn(node: Node | undefined, volume: string, copyId?: str
 /** Reports whether a task mounts a volume that can be unwritten. */
 export function mountsDerivedVolume(spec: TaskSpec | undefined): boolean {
   return (spec?.container?.mounts ?? []).some(
-    (mount) => mount.type === 'volume' && ['bind', 'image'].includes(volumeKindOf(mount)),
+    (mount) => mount.type === 'volume' && volumeKindOf(mount) !== 'named',
   );
-}
-
-/** Reports whether a task in this state can just have created its volumes. A fast start reports neither READY nor STARTING. */
-export function showsPreparedVolumes(state: TaskState): boolean {
-  return state >= TaskState.READY && state <= TaskState.RUNNING;
 }

@@ -24,6 +24,7 @@ test('mountAt() returns the topmost mount, even if it has no source', (t) => {
     options: 'ro,nodev',
     tags: ['shared:3', 'master:1'],
     type: 'tmpfs',
+    source: '',
     superOptions: 'rw,size=4k',
   });
 });

@@ -9,6 +9,7 @@ import {
   requireTreeResponding,
 } from '../../../../shared/io/user-paths.ts';
 import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import { isWritten } from '../../../containers/shipped/io/written-state.ts';
 import type { Volumes } from '../../../containers/volume/types.ts';
 import type { ProbedState, ProbedStates } from '../source-routes.ts';
@@ -55,9 +56,11 @@ export class SourceProbe {
       const isDirectory = driver === 'local' && Object.keys(options).length === 0;
       if (!isDirectory) return 'present';
       await requireTreeResponding(mountpoint);
-      // The node's last report of its empty volumes can be up to a minute old.
+      // A plan also protects the files that keep no task on its node, such as logs.
       const hasData =
-        IMAGE_VOLUME_LABEL in labels ? await hasFiles(mountpoint) : await isWritten(mountpoint);
+        IMAGE_VOLUME_LABEL in labels || isAnonymousVolumeName(name)
+          ? await hasFiles(mountpoint)
+          : await isWritten(mountpoint);
       return hasData ? 'written' : 'present';
     } catch (error) {
       return isShoalError(error, 'not-found') ? 'missing' : 'unknown';

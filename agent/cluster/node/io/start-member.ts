@@ -4,7 +4,7 @@ import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
 import { digestOfName } from '../../../../shared/docker/reference.ts';
 import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
-import { NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { NodeDescription, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { listeningPorts } from '../../../../shared/io/listening-ports.ts';
 import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
@@ -15,10 +15,6 @@ import { configNetworkEntries } from '../../../../shared/model/network/node-loca
 import { memoryBytesOf } from '../../../../shared/model/node/size.ts';
 import { isOneOff } from '../../../../shared/model/service/one-off.ts';
 import { isGuarded } from '../../../../shared/model/service/port-conflicts.ts';
-import {
-  mountsDerivedVolume,
-  showsPreparedVolumes,
-} from '../../../../shared/model/volume/unwritten.ts';
 import { IdentityHolder, type TlsIdentity } from '../../../../shared/pki/identity.ts';
 import { tlsFacts } from '../../../../shared/pki/io/trust.ts';
 import { createIdentity, isIssuedByAny, parseCertificate } from '../../../../shared/pki/io/x509.ts';
@@ -32,11 +28,14 @@ import { registryAuth } from '../../../api/engine/images/registry-auth.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import { cgroupMounts } from '../../../containers/runtime/cgroups/io/cgroup-files.ts';
 import { bootId } from '../../../containers/runtime/io/boot-id.ts';
+import { isShuttingDown } from '../../../containers/runtime/io/systemd.ts';
 import { BlobStore } from '../../../containers/shipped/io/blob-store.ts';
 import { SizeReporter } from '../../../containers/usage/size-reporter.ts';
+import { FileServers } from '../../../containers/volume/io/file-servers.ts';
 import { PackageStore } from '../../../host/packages/io/package-store.ts';
 import { cpuDemandMs } from '../../../host/process/io/cpu-demand.ts';
 import { outdatedProcesses } from '../../../host/process/io/outdated-processes.ts';
+import { isAlive } from '../../../host/process/io/processes.ts';
 import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { FailedLookups } from '../../../network/dns/failed-lookups.ts';
@@ -69,6 +68,7 @@ import { type NodeRecord, withAdvertised } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
 import { servingProblem } from '../serving.ts';
+import { VolumeReporter } from '../volume-reporter.ts';
 import { checkInbound, checkOverlay } from './check-inbound.ts';
 import { hostInterfaces } from './description.ts';
 import { blobFetcher } from './fetch-blob.ts';
@@ -106,6 +106,8 @@ type MemberParts = HostParts &
     onRemoved: () => Promise<void>;
     /** Starts the membership again, because this server has turned out to be a copy. */
     restart: () => Promise<void>;
+    /** Makes shoald wait for `work` before it exits, after it has stopped the containers at a system shutdown. */
+    atExit: (work: Promise<void>) => void;
   }>;
 
 /** Creates and starts all components that this host needs because it is in a cluster. */
@@ -341,7 +343,40 @@ export async function startMember(
       .restart()
       .catch((error) => log.error('cannot restart the membership', { error: messageOf(error) }));
   };
-  let unwritten: NodeDescription['unwritten'];
+  const volumeReporter: VolumeReporter = new VolumeReporter({
+    volumes: parts.unwrittenVolumes,
+    containers: () => parts.runtime.list(),
+    container: (id) => parts.runtime.get(id),
+    description: () => description(),
+    isSystemShutdown: isShuttingDown,
+    isAlive,
+    openLastSession: (last) => {
+      if (remotes().length === 0) return undefined;
+      const others = directory.all().filter(({ nodeId }) => nodeId !== record.nodeId);
+      const ignore = () => undefined;
+      return new AgentSession({
+        link: managerLink(identity),
+        managers: new ManagerDirectory(record.nodeId, others, systemRandom),
+        handler: { assignments: ignore, update: ignore, logs: ignore, connected: ignore },
+        clock,
+        random: systemRandom,
+        log: log.with({ part: 'session' }),
+        description: last,
+        address: advertised.host,
+      });
+    },
+    clock,
+    log,
+  });
+  const fileServers = new FileServers({
+    ownDirectories: [parts.paths.stateDir, parts.paths.runDir],
+    containers: () => parts.runtime.list(),
+    log,
+  });
+  await Promise.all([parts.unwrittenVolumes.load(), fileServers.refresh()]);
+  const refreshFileServers = async () => {
+    if (await fileServers.refresh()) session.describe(description());
+  };
   let contents: NodeDescription['contents'];
   let frozenNodes: NodeDescription['frozenNodes'];
   const lookups: FailedLookups = new FailedLookups(clock, () => session.describe(description()));
@@ -350,7 +385,7 @@ export async function startMember(
     hasTask: (taskId) => tasks.task(taskId) !== undefined,
     onChange: () => session.describe(description()),
   });
-  const description = () =>
+  const description = (): NodeDescription =>
     NodeDescription.fromPartial({
       ...host,
       ...routes,
@@ -373,7 +408,8 @@ export async function startMember(
       tls: tlsFacts(identity.current()),
       imagePort: sharing.port,
       images: serviceImages.report,
-      unwritten,
+      ...volumeReporter.fields,
+      fileServers: fileServers.report,
       contents,
       failedLookups: lookups.report,
       peers: peers.report,
@@ -411,6 +447,7 @@ export async function startMember(
       // Problems with CDI files were logged at startup, and are logged again when a container uses the files.
       const inventoryNow = readInventory(silentLog);
       const problemNow = await haproxy.problem();
+      await refreshFileServers();
       if (
         (await maintenance.refresh()) ||
         problemNow !== haproxyProblem ||
@@ -467,11 +504,6 @@ export async function startMember(
       },
       signal,
     );
-  const followVolumes = (signal: AbortSignal) =>
-    parts.unwrittenVolumes.follow((volumes) => {
-      unwritten = volumes.length > 0 ? { volumes } : undefined;
-      session.describe(description());
-    }, signal);
   const followContents = (signal: AbortSignal) =>
     parts.hostContents.follow((found) => {
       contents = found;
@@ -490,9 +522,10 @@ export async function startMember(
     host,
     log,
     (taskId, status) => {
-      session.report({ taskId, status });
-      if (mountsDerivedVolume(tasks.task(taskId)?.spec))
-        parts.unwrittenVolumes.wake(showsPreparedVolumes(status.state));
+      volumeReporter.report(session, { taskId, status });
+      const mounts = tasks.task(taskId)?.spec?.container?.mounts ?? [];
+      if (status.state === TaskState.RUNNING && mounts.some(({ type }) => type === 'bind'))
+        void refreshFileServers();
     },
     {
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
@@ -628,7 +661,7 @@ export async function startMember(
           guardListeners();
           session.describe(description());
         }, signal),
-        followVolumes(signal),
+        volumeReporter.run(session, signal),
         followContents(signal),
         followSizes(signal),
         aborted(signal).then(() => lookups.close()),
@@ -636,6 +669,10 @@ export async function startMember(
         csi.follow(() => session.describe(description()), signal),
         replication.follow(() => session.describe(description()), signal),
       ]);
+    },
+    volumeReport: {
+      flush: () => volumeReporter.flush(),
+      continueAfterClose: () => parts.atExit(volumeReporter.reportShutdown()),
     },
     inbound,
     admission,

@@ -94,6 +94,7 @@ export type HostParts = Readonly<{
     | 'shippedFiles'
     | 'upgrade'
     | 'runDir'
+    | 'stateDir'
     | 'apiSocket'
   >;
   runtime: ContainerdRuntime;

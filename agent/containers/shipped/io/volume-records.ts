@@ -17,7 +17,7 @@ import {
 import { isRecord, type ShippedRecord } from '../record.ts';
 import { readPlain } from './volume-tree.ts';
 
-const RECORD_FILE = 'shipped.json';
+export const RECORD_FILE = 'shipped.json';
 const PREPARATION_FILE = 'shipped-next.json';
 const HISTORY_FILE = 'shipped-history.json';
 const MAX_FILE_BYTES = 64 << 20;

@@ -339,7 +339,10 @@ export interface Goodbye {
 }
 
 export interface TaskStatusReport {
-  /** Starts at 1 in each session. The manager acknowledges it once the statuses are committed. */
+  /**
+   * Starts at 1 in each session. The manager acknowledges it once the statuses are committed, and the store has
+   * the written volumes of the node's last description. A report without statuses requests only the latter.
+   */
   sequence: number;
   changes: TaskStatusChange[];
 }

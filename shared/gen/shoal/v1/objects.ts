@@ -1370,7 +1370,7 @@ export interface HostListener {
   role: string;
 }
 
-/** The volumes of a node that hold no data: binds that have only their shipped files, and empty volumes of images. */
+/** The volumes of a node that hold no data: binds and anonymous volumes that have only the files of their source or image. */
 export interface UnwrittenVolumes {
   /** At most 512 entries. */
   volumes: UnwrittenVolume[];
@@ -1400,7 +1400,7 @@ export interface WrittenVolume {
 export interface FileServerPaths {
   /** Mount points of file servers, and symbolic links that lead to one. At most 128 entries. */
   paths: string[];
-  /** Mount points of other file systems below `paths`. */
+  /** The paths below `paths` that are on other file systems. At most 128 entries. */
   localPaths: string[];
 }
 

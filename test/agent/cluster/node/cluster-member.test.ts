@@ -104,6 +104,7 @@ function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps[
       close: async () => undefined,
     }),
     serviceImages: partialFake({ run: async () => undefined, disconnected: () => undefined }),
+    volumeReport: { flush: async () => undefined, continueAfterClose: () => undefined },
     followHost: async () => undefined,
     admission,
     inbound: partialFake({ run: async () => undefined }),

@@ -1,7 +1,6 @@
 import test from 'ava';
 import { ProgressDelay } from '../../../../agent/cluster/task/progress-delay.ts';
 import { Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { showsPreparedVolumes } from '../../../../shared/model/volume/unwritten.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 
 const { ACCEPTED, PREPARING, READY, STARTING, RUNNING, REJECTED, SHUTDOWN } = TaskState;
@@ -29,13 +28,6 @@ test('a fast start or failure is reported once and immediately', async (t) => {
     await clock.advance(10_000);
     t.is(sent.length, 1);
   }
-});
-
-test('a fast start sends a status that has the new volumes checked for writes', (t) => {
-  const { sent, report } = setUp();
-  report(WEB, [ACCEPTED, PREPARING, READY, STARTING, RUNNING]);
-  t.true(sent.some(([, state]) => showsPreparedVolumes(state)));
-  t.false([PREPARING, SHUTDOWN].some(showsPreparedVolumes));
 });
 
 test('a slow task reports its latest status, also while other tasks start', async (t) => {

@@ -294,6 +294,8 @@ export async function openHosts(
   });
   return {
     ids,
+    store,
+    sessions,
     clock,
     random,
     history,

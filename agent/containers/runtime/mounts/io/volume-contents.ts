@@ -17,7 +17,13 @@ type VolumeMount = Extract<ContainerMount, { type: 'volume' }>;
  * Staging directory next to a volume's data, used while an image's files are copied into the volume. A leftover one
  * means that the copy was interrupted.
  */
-const COPYING = '.copying';
+export const COPYING = '.copying';
+/**
+ * The list of the copied files, next to a volume's data. It shows later whether a container has changed them. Each entry is
+ * `TYPE:INODE:SIZE:MTIME PATH` and a zero byte. Files beyond the limit of the list count as changed.
+ */
+export const COPIED_FILES = 'image-files';
+const MAX_LISTED_FILES = 20_000;
 /** Allows for copying a large image to a slow server. */
 const COPY_TIMEOUT_MS = 3_600_000;
 
@@ -43,6 +49,7 @@ mkdir "$6"
 cp -a "$root/$4/." "$6/"
 [ -z "$8" ] || rmdir "$5/$8" 2>/dev/null || true
 if [ "$(stat -c %d "$6")" = "$(stat -c %d "$5")" ]; then
+  [ -z "$9" ] || find "$6" -mindepth 1 -printf '%y:%i:%s:%Ts %P\\0' | head -z -n ${MAX_LISTED_FILES} >"$9"
   [ -z "$(ls -A "$6")" ] || sync -f "$6"
   find "$6" -mindepth 1 -maxdepth 1 -exec mv -n -t "$5" {} +
 else
@@ -119,6 +126,7 @@ export class VolumeContents {
       copying,
       this.#tool,
       ignoredName(mount),
+      mount.clusterVolume === undefined ? join(dirname(source), COPIED_FILES) : '',
     ];
     try {
       // Unmounts propagate into the namespace, so a copy that blocks keeps no other volume mounted.

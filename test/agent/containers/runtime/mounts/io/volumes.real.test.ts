@@ -7,6 +7,8 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
+  utimesSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,6 +16,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { VolumeContents } from '../../../../../../agent/containers/runtime/mounts/io/volume-contents.ts';
 import { Mount } from '../../../../../../shared/gen/containerd/types.ts';
+import { volumeNode } from '../../../../../support/volume-nodes.ts';
 
 const never = new AbortController().signal;
 const VOLUME = {
@@ -51,6 +54,36 @@ test.serial('a volume is populated on a file system that cannot sync a directory
   const contents = new VolumeContents(join(directory, 'view'), join(directory, 'missing'));
   await contents.populate(root, [{ ...VOLUME, source: data }], never);
   t.is(readFileSync(join(data, 'file'), 'utf8'), 'content');
+});
+
+test.serial("a populated volume is unwritten until one of the image's files changes", async (t) => {
+  const node = await volumeNode(t);
+  const { directory } = directories(t);
+  const layer = join(directory, 'snapshots/1/fs');
+  mkdirSync(join(layer, 'v/a b'), { recursive: true });
+  writeFileSync(join(layer, 'v/a b/file'), 'content');
+  utimesSync(join(layer, 'v/a b/file'), 1_000.5, 1_000.5);
+  symlinkSync('a b/file', join(layer, 'v/link'));
+  const contents = new VolumeContents(join(directory, 'view'), join(directory, 'missing'));
+  const changes: readonly ((data: string) => void)[] = [
+    (data) => writeFileSync(join(data, 'a b/file'), 'CONTENT'),
+    (data) => rmSync(join(data, 'link')),
+    (data) => writeFileSync(join(data, 'new'), ''),
+  ];
+  for (const [slot, change] of changes.entries()) {
+    const volume = await node.volumes.ensure(`app_anon-web-v-0a1b2c3d-${slot}`);
+    const { mountpoint: source } = volume;
+    t.true(await node.unwritten.isUnwritten(volume));
+    await contents.populate(
+      [Mount.create({ type: 'bind', source: layer })],
+      [{ ...VOLUME, source }],
+      never,
+    );
+    chownSync(join(source, 'a b/file'), 999, 999);
+    t.true(await node.unwritten.isUnwritten(volume));
+    change(source);
+    t.false(await node.unwritten.isUnwritten(volume));
+  }
 });
 
 test.serial("a cluster volume with only an empty lost+found gets the image's owner", async (t) => {

@@ -1,8 +1,5 @@
 // Recognizes the files that frameworks and package managers create again in each new container.
-import {
-  GENERATED_DIRECTORIES,
-  SCRATCH_DIRECTORIES,
-} from '../../../shared/model/volume/classify.ts';
+import { GENERATED_DIRECTORIES, SCRATCH_DIRECTORIES } from './classify.ts';
 
 export type WrittenFile = Readonly<{ path: string; sizeBytes: number; changedAtMs: number }>;
 
@@ -101,6 +98,32 @@ const TOOL_RUN_MS = 60_000;
 /** Reports whether a path names a log, a cache or a similar file. */
 export const isScratchFile = (path: string): boolean =>
   ALWAYS_GENERATED.test(path) || SCRATCH_FILE.test(path);
+
+const SKIPPED_NAMES = new Set(SKIPPED_DIRECTORIES.filter((name) => !name.includes('/')));
+const SKIPPED_PATHS = new Set(SKIPPED_DIRECTORIES.filter((path) => path.startsWith('/')));
+
+/**
+ * Reports whether a path in a mount is in a directory for logs, caches, packages or temporary files, or is a file that never
+ * holds data, such as a pid file. `path` is relative to the mount's `target`, whose own names do not make it a scratch path.
+ * Unlike `isScratchFile`, it does not trust an extension such as `.log`, because a mount is where programs keep data.
+ */
+export function isScratchBelow(target: string, path: string, isDirectory: boolean): boolean {
+  if (path === '') return false;
+  const names = path.split('/');
+  let whole = target.replace(/\/+$/, '');
+  if (!isDirectory && ALWAYS_GENERATED.test(`${whole}/${path}`)) return true;
+  for (const name of isDirectory ? names : names.slice(0, -1)) {
+    const lower = name.toLowerCase();
+    // Users choose the names below an upload directory.
+    const isUpload =
+      /^[a-z]/.test(lower) &&
+      SCRATCH_DIRECTORIES.includes(lower) &&
+      UPLOAD_DIRECTORY.test(`${whole}/`);
+    whole = `${whole}/${name}`;
+    if ((SKIPPED_NAMES.has(lower) && !isUpload) || SKIPPED_PATHS.has(whole)) return true;
+  }
+  return false;
+}
 
 /** Returns a function that reports whether a new container creates a file again. `all` are the files of one container. */
 export function generatedAmong(all: readonly WrittenFile[]): (file: WrittenFile) => boolean {
