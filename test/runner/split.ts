@@ -33,6 +33,8 @@ export const NIGHTLY = [
   'test/e2e/examples.test.ts',
   // test/manager/operations/migration, and the migration in upgrade.test.ts.
   'test/e2e/migration-snapshot.test.ts',
+  // test/shared/migrations/format-3, and the transfers in upgrade.test.ts.
+  'test/e2e/upgrade-copies.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.
