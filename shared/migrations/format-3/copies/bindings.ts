@@ -113,7 +113,7 @@ class Binder {
       .slice(listed.length > 0 ? 1 : 0)
       .filter((nodeId) => !isHostPath(this.#group.name) && this.#stored.get('node', nodeId))
       .flatMap(
-        (nodeId) => this.#copyOn(nodeId, { ...use, isActive: false }, CopyStart.ADOPT) ?? [],
+        (nodeId) => this.#copyOn(nodeId, { ...use, isActive: false, copyId: undefined }, CopyStart.ADOPT) ?? [],
       );
   }
 
@@ -138,11 +138,16 @@ class Binder {
         volume,
         nodeId,
         nodeName: hostnameOf(this.#stored, nodeId),
-        copyId: nodeId,
-        start: isHostPath(volume) ? CopyStart.KEEP : start,
+        copyId: use.copyId ?? nodeId,
+        start: isHostPath(volume) ? this.#startOfPath(nodeId) : start,
         ...(isDrained && isIdle && { predatesDrain: true }),
       }),
     );
+  }
+
+  #startOfPath(nodeId: string): CopyStart {
+    const hasData = this.#group.uses.some((use) => use.nodeId === nodeId && use.hasData);
+    return hasData ? CopyStart.KEEP : CopyStart.REUSE;
   }
 
   #add(record: VolumeLocation): VolumeLocation {

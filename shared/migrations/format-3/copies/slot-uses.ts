@@ -1,5 +1,5 @@
 // Finds the node on which a slot uses each of its volumes and host paths, from its tasks.
-import { type Service, type Task, TaskState } from '../../../gen/shoal/v1/objects.ts';
+import { CopyStart, type LocalVolumeUse, type Service, type Task, TaskState } from '../../../gen/shoal/v1/objects.ts';
 import { isHostPath, mountedData } from './mounted-data.ts';
 
 /** What the tasks of one slot show about one name. */
@@ -12,6 +12,10 @@ export type SlotUse = Readonly<{
   nodeId: string;
   /** Whether the task on that node is meant to run. */
   isActive: boolean;
+  /** Whether that task has started, or has received a copy with which an earlier one had. */
+  hasData: boolean;
+  /** The id of the copy that the task has received, if any. */
+  copyId?: string | undefined;
   /**
    * - `one`: the task was assigned with the one current copy of its slot.
    * - `per-node`: it was assigned with the copy of its node.
@@ -35,24 +39,30 @@ export function slotUses(
     slot,
   };
   const mounted = mountedData(service, spec?.task, slot);
-  const placed = tasks.filter((task) => task.nodeId !== '' && (isActive(task) || hasStarted(task)));
-  for (const task of placed.sort(mostRelevantFirst)) {
+  for (const task of tasks.filter(({ nodeId }) => nodeId !== '').sort(mostRelevantFirst)) {
     const names = mountedData(service, task.spec, slot);
     const recorded = new Map(task.localVolumes?.uses.map((use) => [use.name, use]));
     for (const name of new Set([...names.keys(), ...recorded.keys()])) {
+      const use = recorded.get(name);
+      // Rejected tasks can displace the last one that has started from the history.
+      const hasData = hasStarted(task) || (isHostPath(name) && use?.start === CopyStart.KEEP);
       // A name with another template is known only from the task.
-      const isMounted = mounted.has(name) || isActive(task) || !names.has(name);
-      if (uses.has(name) || !isMounted) continue;
-      const use = isHostPath(name) ? undefined : recorded.get(name);
+      const isMounted = mounted.has(name) || !names.has(name);
+      if (uses.has(name) || !(isActive(task) || (hasData && isMounted))) continue;
+      const state = { nodeId: task.nodeId, isActive: isActive(task), hasData, copyId: use?.copyId };
       const isUsed = isActive(task) || names.get(name) !== false;
-      const kind = use ? (use.isPerNode ? 'per-node' : 'one') : isUsed ? 'unrecorded' : 'unknown';
-      uses.set(name, { ...ofSlot, nodeId: task.nodeId, isActive: isActive(task), kind });
+      uses.set(name, { ...ofSlot, ...state, kind: kindOf(use, isUsed) });
     }
   }
   const nodeId = tasks.filter(isActive).sort(mostRelevantFirst)[0]?.volumeNodeId ?? '';
-  for (const name of mounted.keys())
-    if (!uses.has(name)) uses.set(name, { ...ofSlot, nodeId, isActive: false, kind: 'unknown' });
+  const unknown = { ...ofSlot, nodeId, isActive: false, hasData: false, kind: 'unknown' } as const;
+  for (const name of mounted.keys()) if (!uses.has(name)) uses.set(name, unknown);
   return uses;
+}
+
+function kindOf(use: LocalVolumeUse | undefined, isUsed: boolean): SlotUse['kind'] {
+  if (use === undefined || isHostPath(use.name)) return isUsed ? 'unrecorded' : 'unknown';
+  return use.isPerNode ? 'per-node' : 'one';
 }
 
 /** Sorts replicas before `pre_start` steps, active tasks before the others, and then the newest first. */

@@ -24,6 +24,11 @@ const shard = (slot: number) => ({
   oldServices: ['shards'],
 });
 
+const rejected = (nodeId: string, start: CopyStart) => ({
+  ...task(onPath, 1, nodeId, undefined, REJECTED),
+  localVolumes: { uses: [{ name: '/srv/db', copyId: nodeId, start, leftOn: '' }] },
+});
+
 const CASES: Record<string, readonly [state: OldState, ...copies: string[]]> = {
   'one replica': [
     { services: [db], tasks: [task(db, 1, 'h1', 'one')], records: [on('h1', ofDb)] },
@@ -217,6 +222,10 @@ const CASES: Record<string, readonly [state: OldState, ...copies: string[]]> = {
       ],
     },
     '/srv/db@h2 db.1',
+  ],
+  'a host path whose history has only rejected tasks': [
+    { services: [onPath], tasks: [rejected('h1', CopyStart.KEEP), rejected('h2', CopyStart.REUSE)] },
+    '/srv/db@h1 db.1',
   ],
   'a host path that the service no longer mounts': [
     {

@@ -27,9 +27,10 @@ const PROXY_SERVICE = `${STACK}_${PROXY}`;
 const FAILOVER_MS = 15_000;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
-export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
+/** With `isUpgrading`, the commands run while the migration is pending, and the final checks after it. */
+export async function runDataSeed(seed: number, code?: Code, isUpgrading = false): Promise<Outcome> {
   const cluster = { managers: 3, workers: 2, taskHistoryLimit: 2, reportsStorage: true };
-  const world = await World.start({ seed, code, ...cluster });
+  const world = await World.start({ seed, code, isUpgrading, ...cluster });
   const { random, journal } = world;
   const session = new Session(world, drawProject(random));
   session.writeChance = random.pick(WRITE_CHANCES);
@@ -46,15 +47,22 @@ export async function runDataSeed(seed: number, code?: Code): Promise<Outcome> {
     const favored = random.shuffled(DRAWN).slice(0, 5);
     world.hasFaults = seed % 3 === 0;
     for (let step = 0; step < STEPS; step++) {
+      if (isUpgrading && hasHostPath(world)) world.migrate();
       await perform(session, random.pick(random.chance(0.6) ? favored : DRAWN));
       await world.run(random.pick(PAUSES_MS));
       if (world.fault(0.25)) await disturb(session);
       session.checkStored();
     }
     world.hasFaults = false;
+    if (isUpgrading) world.migrate();
     await settle(session);
     await alerts.checkRemaining();
   });
+}
+
+/** The earlier format has no records of host paths, so the oracle's rules about them do not apply to it. */
+function hasHostPath({ store }: World): boolean {
+  return [...store.all('location')].some(({ volume }) => volume.startsWith('/'));
 }
 
 /** The API can refuse any command, but an invalid request is a bug of the search. */

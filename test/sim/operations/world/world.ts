@@ -1,3 +1,5 @@
+import { migrationEntry } from '../../../../manager/store/migration.ts';
+import { CURRENT_FORMAT } from '../../../../shared/migrations/format.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -55,6 +57,8 @@ export type WorldOptions = Readonly<{
   latencyMs?: number;
   heartbeatMs?: number;
   taskHistoryLimit?: number;
+  /** With this, the store keeps the format of the previous release until `migrate` is called. */
+  isUpgrading?: boolean;
   /** With this, every host reports its storage within a heartbeat. */
   reportsStorage?: boolean;
 }>;
@@ -146,6 +150,7 @@ export class World implements Environment {
       dispatcherHeartbeatNs: heartbeatMs * 1e6,
     };
     const ingress = { id: 'ingress', spec: { name: 'ingress', driver: 'overlay', ingress: true } };
+    if (options.isUpgrading) world.store.restore(0, new Store({ migrations: [] }).snapshot());
     world.#observeStore();
     world.commit('bootstrap', [
       createAction('cluster', clusterFixture({ id: 'c'.repeat(25), spec })),
@@ -318,6 +323,10 @@ export class World implements Environment {
   commit(author: string, actions: readonly StoreAction[]): void {
     const data = StoreTransaction.encode({ id: '', atMs: this.clock.now(), actions: [...actions] });
     this.apply(data.finish(), { author, actions });
+  }
+
+  migrate(): void {
+    this.apply(migrationEntry(CURRENT_FORMAT), { author: 'migration', actions: [] });
   }
 
   apply(data: Uint8Array, write: Write): number {
