@@ -45,7 +45,9 @@ test('a cluster of the previous release is upgraded without a lost request', asy
     return states.match(/^Complete/gm)?.length === 3;
   });
   await cluster.ok(h1, 'service rm writer');
-  await cluster.create(h1, 'web', `-d --replicas 6 --publish 8090:80 ${mounts}`);
+  // The replicas leave a drained node without their copies, whichever version leads.
+  const policy = '--label shoal.place-volume=prefer';
+  await cluster.create(h1, 'web', `-d --replicas 6 --publish 8090:80 ${mounts} ${policy}`);
   await cluster.running(h1, 'web', 6);
   const containersOf = async (host: Host, name = 'web') =>
     (await cluster.ok(host, `ps -q -f name=${name}`)).split('\n').sort();

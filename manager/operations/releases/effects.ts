@@ -16,6 +16,7 @@ import type { Visited } from './address-results.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
 import { incompleteDataWarnings } from './initializing.ts';
+import { hostPathRefusal } from '../../model/version-gates.ts';
 import { leftPathActions } from './left-copies.ts';
 import { mergedSpec } from './merge.ts';
 import { keepsSteps } from './pending-steps.ts';
@@ -73,6 +74,8 @@ export async function applyEntry(
   const next = draft.store.get('service', serviceId)?.spec;
   const choice = { copyId: release.id, nowMs: deps.clock.now() };
   const paths = leftPathActions(store, before?.spec, next, choice);
+  const refusal = hostPathRefusal(store, `the host paths of service ${entry.name}`);
+  if (paths.length > 0 && refusal !== undefined) return refusal;
   const writes = [...withCarryMark(release, entry, actions), ...identities, ...paths];
   const subject = { action: entry.action, kind: 'service', name: entry.name, id: serviceId };
   await audit.follow(

@@ -10,7 +10,6 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { isHostPath, normalizedPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
@@ -20,6 +19,7 @@ import { find } from '../../../model/find.ts';
 import { contendedWrite } from '../../../model/loop/contended-write.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';
 import { runningReleases } from '../../../model/services/releases.ts';
+import { hostPathRefusal } from '../../../model/version-gates.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { lastScheduledBackup } from '../../../model/volumes/last-backups.ts';
 import {
@@ -53,8 +53,6 @@ import {
   useNoCopy,
   useRestoredCopy,
 } from './copy-choice.ts';
-
-const HOST_PATH_FORMAT = 3;
 
 type Deps = Pick<ControlDeps, 'store' | 'writer' | 'clock' | 'random'>;
 
@@ -127,12 +125,10 @@ function changesOf(
     if (isRetired) return [];
     throw precondition(`no service has written to the host path ${volume}`);
   }
-  // The earlier formats cannot store the copy of a host path, which therefore follows from the tasks.
-  if (isHostPath(volume) && view.format < HOST_PATH_FORMAT) {
+  const refusal = isHostPath(volume) ? hostPathRefusal(view, `host path ${volume}`) : undefined;
+  if (refusal !== undefined) {
     if (isRetired) return [];
-    throw precondition(
-      `cannot change the node of host path ${volume} before all managers are upgraded: finish the upgrade, or let the tasks start on another node with the label ${PLACE_VOLUME_LABEL}=prefer`,
-    );
+    throw refusal;
   }
   const affected = [{ volume }, ...copies.flatMap((one) => setOfLocation(view, one).locations)];
   const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);

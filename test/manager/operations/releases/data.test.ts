@@ -92,6 +92,20 @@ test('a renamed service starts on the node of its volume', async (t) => {
   ]);
 });
 
+test('a release does not take a service from its host path while the migration is pending', async (t) => {
+  const world = await StackFixture.start(1, undefined, true);
+  await world.deploy([writer('db', '/srv/db', 'db', on(world, 0))]);
+  const running = taskOf(world, 'db');
+  const move = () => world.deploy([writer('db', '/srv/db', 'db', on(world, 1))], { allowDestructive: true });
+  const refused = await move();
+  t.is(refused.state, 'failed');
+  t.regex(refused.message, /host paths of service shop_db before all managers are upgraded/);
+  t.is(taskOf(world, 'db'), running);
+  world.cluster.migrate();
+  t.like(await move(), { state: 'deployed' });
+  t.is(taskOf(world, 'db')?.nodeId, world.cluster.hosts[1]?.id);
+});
+
 test('an undo returns the volume, also after a new leader and a superseded renaming', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'data')]);

@@ -41,8 +41,8 @@ export class StackFixture {
     this.client = new Client(cluster);
   }
 
-  static async start(seed = 1, code?: Code): Promise<StackFixture> {
-    const cluster = await startCluster({ seed, code, managers: 0, workers: 2, latencyMs: 1 });
+  static async start(seed = 1, code?: Code, isUpgrading = false): Promise<StackFixture> {
+    const cluster = await startCluster({ seed, code, isUpgrading, managers: 0, workers: 2, latencyMs: 1 });
     const fixture = new StackFixture(cluster);
     cluster.behaviorOf = ({ spec: task, preStart }) => {
       const image = task?.container?.image ?? '';
