@@ -1,6 +1,6 @@
 import type { ShoalError } from '../../shared/errors.ts';
-import { PLACE_VOLUME_LABEL } from '../../shared/labels/names.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
+import { PLACE_VOLUME_LABEL } from '../../shared/labels/names.ts';
 import { CURRENT_FORMAT, formatFeature } from '../../shared/migrations/format.ts';
 import { blockingNode, supports, unsupportedMessage } from '../../shared/version-gates/support.ts';
 import {
@@ -24,7 +24,10 @@ export function checkFeature(view: Pick<ReadView, 'all'>, feature: Feature): voi
 }
 
 /** Returns why the node of a host path cannot be chosen yet. Before format 3, that node follows from the tasks. */
-export function hostPathRefusal(view: Pick<ReadView, 'format'>, subject: string): ShoalError | undefined {
+export function hostPathRefusal(
+  view: Pick<ReadView, 'format'>,
+  subject: string,
+): ShoalError | undefined {
   if (view.format >= 3) return undefined;
   return precondition(
     `cannot change the node of ${subject} before all managers are upgraded: finish the upgrade, or first let the service fail over with the label ${PLACE_VOLUME_LABEL}=prefer`,

@@ -24,7 +24,7 @@ type Group = Readonly<{
 }>;
 
 /** The actions of a transaction on the stored objects. */
-export type Folded = Readonly<{
+type Folded = Readonly<{
   actions: StoreAction[];
   /** True if the transaction changes objects for its writer, but the stored shape cannot express any of those changes. */
   isLost: boolean;

@@ -16,8 +16,19 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const RELEASED = releasedVersion(PREVIOUS_COMMIT);
 
 /** Writes a random value to an empty directory, so that a task that starts without its data has another value. */
-const COMMAND = ['sh', '-c', '[ -s /data/id ] || cat /proc/sys/kernel/random/uuid >/data/id; exec serve'];
-const REPLICAS = { shop_moved: 1, shop_renamed: 1, shop_restored: 1, shop_separate: 3, left: 2, path: 1 };
+const COMMAND = [
+  'sh',
+  '-c',
+  '[ -s /data/id ] || cat /proc/sys/kernel/random/uuid >/data/id; exec serve',
+];
+const REPLICAS = {
+  shop_moved: 1,
+  shop_renamed: 1,
+  shop_restored: 1,
+  shop_separate: 3,
+  left: 2,
+  path: 1,
+};
 type Name = keyof typeof REPLICAS;
 
 const cluster = new TestCluster('e2e-upc');
@@ -38,7 +49,8 @@ test.serial('the previous release creates the copies', async (t) => {
   // On a busy machine, a restart can take longer than the default three heartbeats.
   await cluster.ok(h1, 'swarm update --dispatcher-heartbeat 5m');
   mkdirSync(hostPath);
-  for (const host of cluster.hosts) await cluster.exec(host, 'mount', '-t', 'tmpfs', 'files', hostPath);
+  for (const host of cluster.hosts)
+    await cluster.exec(host, 'mount', '-t', 'tmpfs', 'files', hostPath);
   const bind = `--mount type=bind,src=${hostPath},dst=/data`;
   await cluster.create(h1, 'path', `-d --constraint node.hostname==h3 ${bind}`, ...COMMAND);
   const spread = '--replicas 2 --replicas-max-per-node 1 --constraint node.hostname!=h3';
@@ -56,7 +68,14 @@ test.serial('the previous release creates the copies', async (t) => {
   writeStack('new');
   await releasedClient(h1, ...deployArgs, '--keep-data');
   const [moved] = await readSlots('shop_moved');
-  await releasedClient(h1, 'volume', 'move', 'shop_moved', '--to', moved?.node === 'h1' ? 'h2' : 'h1');
+  await releasedClient(
+    h1,
+    'volume',
+    'move',
+    'shop_moved',
+    '--to',
+    moved?.node === 'h1' ? 'h2' : 'h1',
+  );
 
   const [restored] = await readSlots('shop_restored');
   const source = cluster.hosts.find(({ name }) => name === restored?.node) ?? h1;
@@ -75,34 +94,45 @@ test.serial('the previous release creates the copies', async (t) => {
   slots = await readAllSlots();
   copies = await readCopies(h1);
   t.log(copies);
-  for (const expected of [/moved.*outdated/, /old.*outdated/, /restored.*not current/, /left h2 left/])
+  for (const expected of [
+    /moved.*outdated/,
+    /old.*outdated/,
+    /restored.*not current/,
+    /left h2 left/,
+  ])
     t.regex(copies.join('\n'), expected);
   t.is(new Set(slots.shop_separate.map(({ data }) => data)).size, 3);
 });
 
-test.serial('a new leader keeps each slot with its data while an old manager remains', async (t) => {
-  const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
-  for (const host of [h1, h2]) await restart(host, ROOT);
-  await until('a leader of the new version', async () => {
-    if ((await cluster.leader(h1)).name !== 'h3') return true;
-    await restart(h3, RELEASED);
-    return false;
-  });
-  t.deepEqual(await readAllSlots(), slots, 'no task has restarted');
-  t.deepEqual(await readCopies(h1), copies);
+test.serial(
+  'a new leader keeps each slot with its data while an old manager remains',
+  async (t) => {
+    const [h1, h2, h3] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+    for (const host of [h1, h2]) await restart(host, ROOT);
+    await until('a leader of the new version', async () => {
+      if ((await cluster.leader(h1)).name !== 'h3') return true;
+      await restart(h3, RELEASED);
+      return false;
+    });
+    t.deepEqual(await readAllSlots(), slots, 'no task has restarted');
+    t.deepEqual(await readCopies(h1), copies);
 
-  for (const name of ['path', 'shop_separate', 'left'] as const)
-    t.deepEqual(await replaceTasks(name), dataOf(slots[name]), name);
-  // The request and its response pass through the old manager.
-  const [moved] = slots.shop_moved;
-  t.regex(await releasedClient(h3, 'volume', 'move', 'shop_moved', '--to', 'h3'), /resumes on h3/);
-  t.like(await readSlots('shop_moved'), [{ node: 'h3', data: moved?.data }]);
-  await t.throwsAsync(cluster.shoal(h1, 'volume', 'use', hostPath, 'h1'), {
-    message: /before all managers are upgraded/,
-  });
-  t.deepEqual(await readCopies(h3), await readCopies(h1), 'both versions report the same copies');
-  t.is((await maintenanceOf(cluster))?.Format, FIRST_FORMAT);
-});
+    for (const name of ['path', 'shop_separate', 'left'] as const)
+      t.deepEqual(await replaceTasks(name), dataOf(slots[name]), name);
+    // The request and its response pass through the old manager.
+    const [moved] = slots.shop_moved;
+    t.regex(
+      await releasedClient(h3, 'volume', 'move', 'shop_moved', '--to', 'h3'),
+      /resumes on h3/,
+    );
+    t.like(await readSlots('shop_moved'), [{ node: 'h3', data: moved?.data }]);
+    await t.throwsAsync(cluster.shoal(h1, 'volume', 'use', hostPath, 'h1'), {
+      message: /before all managers are upgraded/,
+    });
+    t.deepEqual(await readCopies(h3), await readCopies(h1), 'both versions report the same copies');
+    t.is((await maintenanceOf(cluster))?.Format, FIRST_FORMAT);
+  },
+);
 
 test.serial('an old leader continues with the records of a new one', async (t) => {
   const h3 = cluster.host(3);
@@ -136,7 +166,11 @@ test.serial('the migration accounts for every copy, and restarts no task', async
 });
 
 function writeStack(renamed: string): void {
-  const service = (volume: string) => ({ image: IMAGE, command: COMMAND, volumes: [`${volume}:/data`] });
+  const service = (volume: string) => ({
+    image: IMAGE,
+    command: COMMAND,
+    volumes: [`${volume}:/data`],
+  });
   const services = {
     moved: service('moved'),
     renamed: service(renamed),
@@ -164,8 +198,12 @@ function readSlots(name: Name): Promise<Slot[]> {
   const h3 = cluster.host(3);
   return until(`the data of ${name}`, async () => {
     const { body } = await cluster.api(h3, 'GET', `/services/${name}`);
-    if ((body as { UpdateStatus?: { State: string } }).UpdateStatus?.State === 'updating') return undefined;
-    const [tasks, nodes] = [await cluster.running(h3, name, REPLICAS[name]), await cluster.nodes(h3)];
+    if ((body as { UpdateStatus?: { State: string } }).UpdateStatus?.State === 'updating')
+      return undefined;
+    const [tasks, nodes] = [
+      await cluster.running(h3, name, REPLICAS[name]),
+      await cluster.nodes(h3),
+    ];
     const found: Slot[] = [];
     for (const task of tasks.toSorted((a, b) => a.Slot - b.Slot)) {
       const { code, stdout: data } = await cluster.execIn(task, 'cat /data/id');

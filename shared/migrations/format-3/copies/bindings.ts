@@ -113,7 +113,9 @@ class Binder {
       .slice(listed.length > 0 ? 1 : 0)
       .filter((nodeId) => !isHostPath(this.#group.name) && this.#stored.get('node', nodeId))
       .flatMap(
-        (nodeId) => this.#copyOn(nodeId, { ...use, isActive: false, copyId: undefined }, CopyStart.ADOPT) ?? [],
+        (nodeId) =>
+          this.#copyOn(nodeId, { ...use, isActive: false, copyId: undefined }, CopyStart.ADOPT) ??
+          [],
       );
   }
 

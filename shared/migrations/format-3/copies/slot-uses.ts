@@ -1,5 +1,11 @@
 // Finds the node on which a slot uses each of its volumes and host paths, from its tasks.
-import { CopyStart, type LocalVolumeUse, type Service, type Task, TaskState } from '../../../gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  type LocalVolumeUse,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../gen/shoal/v1/objects.ts';
 import { isHostPath, mountedData } from './mounted-data.ts';
 
 /** What the tasks of one slot show about one name. */

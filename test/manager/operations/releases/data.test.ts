@@ -96,7 +96,8 @@ test('a release does not take a service from its host path while the migration i
   const world = await StackFixture.start(1, undefined, true);
   await world.deploy([writer('db', '/srv/db', 'db', on(world, 0))]);
   const running = taskOf(world, 'db');
-  const move = () => world.deploy([writer('db', '/srv/db', 'db', on(world, 1))], { allowDestructive: true });
+  const move = () =>
+    world.deploy([writer('db', '/srv/db', 'db', on(world, 1))], { allowDestructive: true });
   const refused = await move();
   t.is(refused.state, 'failed');
   t.regex(refused.message, /host paths of service shop_db before all managers are upgraded/);

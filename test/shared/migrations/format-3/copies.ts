@@ -18,7 +18,7 @@ import { SeededRandom } from '../../../support/seeded-random.ts';
 import { applyDirect, InMemoryConsensus } from '../../../support/store.ts';
 import type { MessageInitShape } from '../../../support/types.ts';
 
-export type OldRecord = Partial<MessageInitShape<typeof VolumeLocation>>;
+type OldRecord = Partial<MessageInitShape<typeof VolumeLocation>>;
 
 export type OldState = Readonly<{
   nodes?: readonly Node[];

@@ -224,7 +224,10 @@ const CASES: Record<string, readonly [state: OldState, ...copies: string[]]> = {
     '/srv/db@h2 db.1',
   ],
   'a host path whose history has only rejected tasks': [
-    { services: [onPath], tasks: [rejected('h1', CopyStart.KEEP), rejected('h2', CopyStart.REUSE)] },
+    {
+      services: [onPath],
+      tasks: [rejected('h1', CopyStart.KEEP), rejected('h2', CopyStart.REUSE)],
+    },
     '/srv/db@h1 db.1',
   ],
   'a host path that the service no longer mounts': [

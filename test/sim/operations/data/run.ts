@@ -27,12 +27,18 @@ const PROXY_SERVICE = `${STACK}_${PROXY}`;
 const FAILOVER_MS = 15_000;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
-/** With `isUpgrading`, the commands run while the migration is pending, and the final checks after it. */
-export async function runDataSeed(seed: number, code?: Code, isUpgrading = false): Promise<Outcome> {
+/** With `isUpgrading`, the project has no host path, and the migration is pending until a command adds one, or until the final checks. */
+export async function runDataSeed(
+  seed: number,
+  code?: Code,
+  isUpgrading = false,
+): Promise<Outcome> {
   const cluster = { managers: 3, workers: 2, taskHistoryLimit: 2, reportsStorage: true };
   const world = await World.start({ seed, code, isUpgrading, ...cluster });
   const { random, journal } = world;
-  const session = new Session(world, drawProject(random));
+  let project = drawProject(random);
+  while (isUpgrading && JSON.stringify(project).includes('"/')) project = drawProject(random);
+  const session = new Session(world, project);
   session.writeChance = random.pick(WRITE_CHANCES);
   journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
   world.observers.push(recordRule(world));

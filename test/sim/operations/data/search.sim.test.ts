@@ -12,10 +12,13 @@ test.serial('no sequence of commands loses a write without saying so', async (t)
     t.is(failureReport(await runDataSeed(seed)), undefined, `seed ${seed}`);
 });
 
-test.serial('no write is lost while the store has the format of the previous release', async (t) => {
-  for (const seed of seeds(SEEDS / 3))
-    t.is(failureReport(await runDataSeed(seed, undefined, true)), undefined, `seed ${seed}`);
-});
+test.serial(
+  'no write is lost while the store has the format of the previous release',
+  async (t) => {
+    for (const seed of seeds(SEEDS / 3))
+      t.is(failureReport(await runDataSeed(seed, undefined, true)), undefined, `seed ${seed}`);
+  },
+);
 
 for (const fault of plantedBugs(FAULTS)) {
   test.serial(`the search finds the fault: ${fault.name}`, async (t) => {

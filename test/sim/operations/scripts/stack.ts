@@ -42,7 +42,14 @@ export class StackFixture {
   }
 
   static async start(seed = 1, code?: Code, isUpgrading = false): Promise<StackFixture> {
-    const cluster = await startCluster({ seed, code, isUpgrading, managers: 0, workers: 2, latencyMs: 1 });
+    const cluster = await startCluster({
+      seed,
+      code,
+      isUpgrading,
+      managers: 0,
+      workers: 2,
+      latencyMs: 1,
+    });
     const fixture = new StackFixture(cluster);
     cluster.behaviorOf = ({ spec: task, preStart }) => {
       const image = task?.container?.image ?? '';

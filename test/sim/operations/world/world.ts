@@ -1,5 +1,4 @@
 import { migrationEntry } from '../../../../manager/store/migration.ts';
-import { CURRENT_FORMAT } from '../../../../shared/migrations/format.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
@@ -16,6 +15,7 @@ import {
 import { LivenessDigest, type NodeSession } from '../../../../shared/gen/shoal/v1/peer.ts';
 import { type StoreAction, StoreTransaction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { type Log, silentLog } from '../../../../shared/log.ts';
+import { CURRENT_FORMAT } from '../../../../shared/migrations/format.ts';
 import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
 import { clusterFixture } from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
