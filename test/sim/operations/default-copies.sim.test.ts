@@ -65,6 +65,19 @@ test("a replica from Docker's client waits for its separate copy, until the oper
   );
 });
 
+test('the replicas of a renamed service wait for their separate copies', async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ labels: {}, replicas: 2 });
+  const [first, second = ''] = site.nodes;
+  await site.remove('service', site.service('web')?.id ?? '');
+  await lose(site, second);
+  await site.create('service', serviceSpec('app', 'web:1', { replicas: 2, data: ['uploads'] }));
+  await site.world.run(10_000);
+  t.deepEqual(site.nodesOf('app'), [first]);
+  await repair(site, second);
+  t.deepEqual(site.nodesOf('app'), [first, second]);
+});
+
 test('a drain moves a separate copy to a node without one', async (t) => {
   const site = await Site.open();
   const first = await site.startWeb({ labels: {}, replicas: 2 });

@@ -24,7 +24,14 @@ import {
   type LocationView,
   servicesOf,
 } from './copies.ts';
-import { hasOneSlot, placementGroupOf, type SlotData, slotData } from './slot-volumes.ts';
+import {
+  hasOneSlot,
+  placementGroupOf,
+  runsOnOneNode,
+  type SlotData,
+  slotCount,
+  slotData,
+} from './slot-volumes.ts';
 
 /** Returns the copy with which the next task of a slot starts. Returns undefined if the task gets the copy of its node. */
 export function copyOf(
@@ -33,7 +40,7 @@ export function copyOf(
   slot: number,
   data: SlotData,
 ): VolumeLocation | undefined {
-  const own = boundCopy(view, service, slot, data.name);
+  const own = ownCopy(view, service, slot, data);
   if (data.sharing === 'separate') return own;
   const copies = currentCopies(view, data.name);
   if (copies.length === 0 || (own && copies.length === 1)) return own;
@@ -41,13 +48,8 @@ export function copyOf(
     // An operator's choice stays until a task has started with it.
     const isChosen = own?.start === CopyStart.ADOPT || own?.start === CopyStart.EMPTY;
     if (own && (isChosen || own.isArriving || !isUnwritten(view, own))) return own;
-    return (
-      firstCopy(
-        view,
-        [service],
-        copies.filter((one) => isWritten(view, one)),
-      ) ?? own
-    );
+    const written = copies.filter((one) => isWritten(view, one));
+    return firstCopy(view, [service], written) ?? joinedCopy(view, service, written) ?? own;
   }
   const peers = peersOf(view, service);
   const isJoined = peers.length > 1 || sharesOneCopy(service.spec?.labels);
@@ -132,7 +134,8 @@ export function isSpread(view: LocationView, service: Service): boolean {
   const { spec } = service;
   if (hasOneSlot(spec) || sharesOneCopy(spec?.labels)) return false;
   const isUsed = (copy: VolumeLocation) =>
-    copy.bindings.some((one) => one.service === nameOf(service) && one.slot > 0) &&
+    (copy.bindings.some((one) => one.service === nameOf(service) && one.slot > 0) ||
+      heirsOf(view, service, copy).length > 0) &&
     !isUnwritten(view, copy);
   return slotData(service, spec?.task, 1).some(
     ({ name, sharing, isOfSlot, isScratch }) =>
@@ -208,6 +211,34 @@ function ranked(
     .map(({ copy }) => copy);
 }
 
+/** Returns the copy to which a slot is bound, or else the one that it inherits. */
+function ownCopy(
+  view: LocationView,
+  service: Service,
+  slot: number,
+  { name, isScratch }: SlotData,
+): VolumeLocation | undefined {
+  const bound = boundCopy(view, service, slot, name);
+  if (bound !== undefined || isScratch) return bound;
+  return currentCopies(view, name).find((copy) => heirsOf(view, service, copy).includes(slot));
+}
+
+/**
+ * Returns the slots of a new service that inherit a copy with data from the same slots of a removed one. The replicas of a
+ * renamed service thereby keep their separate copies. A replica that is added later inherits none.
+ */
+function heirsOf(view: LocationView, service: Service, copy: VolumeLocation): number[] {
+  if (service.previousSpec !== undefined) return [];
+  const orphans = copy.bindings.filter(
+    (one) => one.slot > 0 && !view.byName('service', one.service),
+  );
+  const node = view.get('node', copy.nodeId);
+  if (orphans.length === 0 || node === undefined || runsOnOneNode(service.spec)) return [];
+  const hasData = !isUnwritten(view, copy) && !holdsNothing(node, copy.volume);
+  if (!hasData || !canRunOn(view, service, node.id)) return [];
+  return orphans.flatMap(({ slot }) => (slot <= (slotCount(service.spec) ?? 0) ? slot : []));
+}
+
 /**
  * Returns the copy for a service that has not used the name. It is a copy that no service uses, as after a rename, or that of
  * another service. A host path of another stack is unrelated.
@@ -216,7 +247,7 @@ function joinedCopy(
   view: LocationView,
   service: Service,
   copies: readonly VolumeLocation[],
-  homeId: string | undefined,
+  homeId?: string,
 ): VolumeLocation | undefined {
   const canJoin = (copy: VolumeLocation) => {
     const { volume, nodeId } = copy;
@@ -258,9 +289,9 @@ function homeOfSlot(
 ): string | undefined {
   return slotData(service, service.spec?.task, slot)
     .filter(({ name, isScratch }) => name !== except && !isScratch)
-    .flatMap(({ name }) => {
-      const [only, second] = currentCopies(view, name);
-      return boundCopy(view, service, slot, name) ?? (second ? undefined : only) ?? [];
+    .flatMap((data) => {
+      const [only, second] = currentCopies(view, data.name);
+      return ownCopy(view, service, slot, data) ?? (second ? undefined : only) ?? [];
     })
     .find((copy) => copy.nodeId !== '' && !isUnwritten(view, copy))?.nodeId;
 }
