@@ -71,6 +71,7 @@ async function main(): Promise<number> {
       operations: { type: 'boolean', default: false },
       data: { type: 'boolean', default: false },
       loss: { type: 'boolean', default: false },
+      counts: { type: 'boolean', default: false },
       agents: { type: 'string', default: '100' },
       verbose: { type: 'boolean', default: false },
     },

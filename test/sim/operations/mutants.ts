@@ -83,7 +83,7 @@ const PLAN = 'manager/operations/maintenance';
 const PROBLEMS = 'manager/problems';
 const MOVER = 'manager/operations/local-volumes/mover.ts';
 const MOVE = 'manager/operations/local-volumes/move.ts';
-const CLEANUP = 'manager/operations/local-volumes/cleanup.ts';
+const CLEANUP = 'manager/operations/local-volumes/reconcile-copy.ts';
 const HOME = 'manager/safety/home.ts';
 const GATE = 'manager/safety/write-gate.ts';
 const POOL = 'manager/operations/host-pool/runner.ts';
@@ -97,7 +97,7 @@ const MONITOR = 'agent/cluster/volumes/replicated/usage-monitor.ts';
 const FOLLOWER = 'agent/cluster/maintenance/follower.ts';
 const [UNAVAILABLE, LOST, TWO_WRITERS] = [/^availability/, /has lost writes/, /^one writer/];
 const IS_GUARDED = 'return this.#covers(cause, task)';
-const EXPECTED = 'move !== undefined || isArriving ||';
+const MOVING = 'move !== undefined || isArriving';
 
 /** Returns the row of a bug that ignores one entry of the table of blockers. */
 function ignored(blocker: string, violation: RegExp, trials: Trials, trial?: number): Row {
@@ -146,6 +146,7 @@ const ROWS: readonly Row[] = [
   ['a cluster volume does not count as data', 'manager/model/volumes/task-data.ts', ' || clusterMounts(spec).length > 0', '', UNAVAILABLE, story('a service with a cluster volume is updated after an election')],
   ['a replica on a lost node delays an update that allows downtime', `${ORCHESTRATOR}/update.ts`, 'lost.has(current.task) && CAUSES', 'false && CAUSES', /surviving members are updated/, story('an update allows downtime while the node of a volume is lost')],
   ['an update applies a removed constraint', `${ORCHESTRATOR}/dirty.ts`, "compare(spec, previous) !== 'constraints'", 'true', /removed constraint evicts/, story('a service is updated after its former constraint has stopped matching')],
+  ['the last running replica counts as sharing its copy', 'manager/model/volumes/locations/volume-set.ts', 'desiredState !== TaskState.REMOVE,', 'desiredState !== TaskState.REMOVE).filter((one) => isActive(one) && one.nodeId,', UNAVAILABLE, MOVES],
   ['the members of a group have separate budgets', 'manager/model/services/availability-group.ts', 'if (availabilityGroupOf(service) === undefined) return [];', 'if (true) return [];', UNAVAILABLE, story('all members of a group are updated at once')],
   ['the reboot of a pinned member is exempt', 'manager/safety/causes.ts', 'members.every(', 'members.some(', UNAVAILABLE, story('a pinned member of a group is to reboot while another is down')],
   ['a drained node is no replica of a global service', BUDGET, 'return countsDrainedNodes(service)', 'return false', UNAVAILABLE, story('two nodes of a global service with data are drained')],
@@ -188,7 +189,7 @@ const ROWS: readonly Row[] = [
   ['a backup does not wait for a reboot', 'manager/operations/backups/runner.ts', 'if (!stored()) return true;', 'return true;', /interrupts a backup|lacks the volume/, story('a backup is due during a reboot')],
   ['a move does not wait for a reboot', 'manager/operations/local-volumes/step.ts', '(isStopping ? undefined :', '(true ? undefined :', /during the maintenance/, story('a volume is to leave a node that is being rebooted')],
   ['the volume of a held service moves', 'manager/model/volumes/locations/need.ts', 'service.hold !== undefined', 'false', /of a held service/, story('the node of a held volume is drained during a recovery')],
-  ['a volume that a new service takes over stays on a drained node', 'manager/operations/local-volumes/recorder.ts', 'service ? inheritedBy(view, service, task) : []', '[]', /after a release that is failed/, story('a new service takes over a volume on a drained node')],
+  ['a volume that a new service takes over stays on a drained node', 'manager/operations/local-volumes/reconcile-bindings.ts', 'wanted !== undefined && wanted !== own', 'false', /after a release that is failed/, story('a new service takes over a volume on a drained node')],
   ['the end of a hold starts no move', 'manager/operations/local-volumes/runner.ts', 'previous?.hold !== undefined', 'false', /waiting for the database/, story('the node of a held volume is drained during a recovery')],
   // Reboots
   ['a task without data waits for a lost node', 'manager/model/volumes/reboot.ts', 'if (isDown(node) && !hasDataOnNode(', 'if (false && !hasDataOnNode(', /waiting for web/, story('a node with a pinned task without data does not return from its reboot')],
@@ -205,7 +206,7 @@ const ROWS: readonly Row[] = [
   ['a replica starts beside a one-off server', 'manager/safety/step-writers.ts', 'if (isPreStart(task)) return undefined;', 'return undefined;', TWO_WRITERS, story('a database is scaled up while a one-off task runs its server')],
   ['a second stack needs no flag', GATE, '(it) => it.isAllowed', '() => true', TWO_WRITERS, story('a second stack names the same volume')],
   ['a failed move ends before its source has responded', MOVER, 'await reachSources(this.#deps, set, signal);', '', LOST, story('the source of a requested move is lost')],
-  ['a cancelled move ends before its source has responded', 'manager/api/control/volumes/volume-locations.ts', 'move: LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true }),', '', LOST, story('a move is cancelled after its source was lost')],
+  ['a cancelled move ends before its source has responded', 'manager/api/control/volumes/volume-locations.ts', 'LocationMove.fromPartial({ id, isInUse: one.move?.isInUse === true })', 'undefined', LOST, story('a move is cancelled after its source was lost')],
   // One writer, and deferred work
   ['a service does not wait for the former writer', `${RELEASE}/step.ts`, 'handovers.formerWriter(name) === undefined', 'true', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
   ['a writer counts as gone once it is asked to stop', 'manager/safety/writers.ts', "return task.nodeId !== '' && !hasExited;", 'return false;', TWO_WRITERS, story('a service is renamed atomically, and the renaming is rolled back')],
@@ -230,11 +231,11 @@ const ROWS: readonly Row[] = [
   ['the final pass is skipped', MOVE, 'isDone = await isInPlace()', 'isDone = true', LOST, KILLS],
   ['a task starts during the final pass', 'manager/safety/transfers.ts', '({ phase }) => !permissionFor(', '({ phase, location }) => !location && !permissionFor(', /to settle/, KILLS],
   ['the deadline of a drain stops a task with a volume', `${ORCHESTRATOR}/departure.ts`, '|| localTie(cluster, service, task) !== undefined', '', /stopped before/, KILLS],
-  ['prefer gives up on a move', HOME, EXPECTED, 'isArriving ||', LOST, KILLS, 4],
-  ['prefer gives up on an arrival', HOME, EXPECTED, 'move !== undefined ||', LOST, KILLS, 155],
-  ['the source of a move is not marked', CLEANUP, "kind === 'retire' ||", '', /is not marked/, KILLS],
+  ['prefer gives up on a move', HOME, MOVING, 'isArriving', LOST, KILLS, 4],
+  ['prefer gives up on an arrival', HOME, MOVING, 'move !== undefined', LOST, KILLS, 155],
+  ['the source of a move is not marked', CLEANUP, 'state === CopyState.OUTDATED ||', '', /is not marked/, KILLS],
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
-  ['a placement group is ignored', 'manager/model/volumes/locations/volume-set.ts', 'if (group === undefined)', 'if (1)', /group is split|has lost writes/, KILLS],
+  ['a placement group is ignored', 'manager/model/volumes/locations/bindings.ts', 'if (group === undefined ||', 'if (true ||', /group is split|has lost writes/, KILLS],
   ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES, 14],
   ['all moves have one copy id', 'manager/operations/local-volumes/step.ts', 'fromPartial({ id, problem', "fromPartial({ id: 'same', problem", /to settle|has lost writes/, MOVES, 2],
   // The steps of a plan

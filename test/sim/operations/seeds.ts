@@ -16,6 +16,8 @@ type Search = Readonly<{
   data: boolean;
   /** Selects the test of the answer about the loss of a server. */
   loss: boolean;
+  /** Prints how often each kind of event has occurred. */
+  counts: boolean;
   /** Prints whole journals. */
   verbose: boolean;
   /** Selects the planted bugs whose name contains this string. */
@@ -29,6 +31,7 @@ export async function runSeeds({
   count,
   events,
   verbose,
+  counts,
   data,
   loss,
   tell,
@@ -53,12 +56,13 @@ export async function runSeeds({
     await setImmediate();
   }
   const { user, system } = process.cpuUsage();
-  tell(
-    [...totals]
-      .map(([what, times]) => `${what} ${times}`)
-      .sort()
-      .join(', '),
-  );
+  if (counts)
+    tell(
+      [...totals]
+        .map(([what, times]) => `${what} ${times}`)
+        .sort()
+        .join(', '),
+    );
   tell(`${count} seeds, ${failed} failed, ${((user + system) / 1e6).toFixed(0)} s of CPU time`);
   return failed === 0;
 }

@@ -200,7 +200,13 @@ export const COMMANDS = {
     await it.changeLocation('use', volume, nodeId);
     it.uploads.choose(volume, nodeId);
     const { lastWrite = 0 } = world.host(nodeId).disk.volumes.get(volume) ?? {};
-    if (world.hasFaults || isOpen(it.plan)) return;
+    // A host path can keep the service on another node.
+    const isTied = it
+      .service(it.web)
+      ?.spec?.task?.container?.mounts.some(
+        ({ type, source }) => type === 'bind' && source !== volume,
+      );
+    if (world.hasFaults || isOpen(it.plan) || isTied) return;
     const isDone = () =>
       it
         .nodesOf(it.web)

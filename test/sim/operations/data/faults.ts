@@ -1,4 +1,4 @@
-// The faults of versions 0.5.0 and 0.6.0 that lost data, planted again. The search has to find them without a script.
+// The faults of versions 0.5.0 to 0.7.0 that lost data, planted again. The search has to find them without a script.
 import type { Edit } from '../../mutant-list.ts';
 import { loadCode } from '../load-code.ts';
 import { runDataSeed } from './run.ts';
@@ -13,11 +13,14 @@ const edit = (file: string, find: string, replace: string): Edit => ({
   replace,
 });
 
+const SLOT_VOLUMES = 'model/volumes/locations/slot-volumes.ts';
+const BINDINGS = 'model/volumes/locations/bindings.ts';
+
 /** In 0.6.0, the volume of a service that can have two replicas had no record. */
 const NO_REPLICA_RECORDS = edit(
-  'model/volumes/locations/slot-volumes.ts',
-  '!isTracked(service.spec) || runsOnOneNode(service.spec)',
-  'true',
+  SLOT_VOLUMES,
+  'slotCount(spec) === undefined || hasCacheVolumes(spec.labels)',
+  '!hasOneSlot(spec)',
 );
 
 export const FAULTS: readonly Fault[] = [
@@ -25,14 +28,11 @@ export const FAULTS: readonly Fault[] = [
     name: 'a one-off task starts a second server',
     edits: [edit('safety/write-gate.ts', '!it.isDatabase && !it.isReplicaCommand', 'true')],
     violation: /step.* corrupt/,
-    seed: 3,
+    seed: 11,
   },
   {
     name: 'a prune deletes the volume of a stopped service',
-    edits: [
-      edit('safety/needed-copies.ts', 'isUsed(view, volume, nodeId) ||', ''),
-      edit('safety/needed-copies.ts', 'isOfService(view, volume, nodeId) ||', ''),
-    ],
+    edits: [edit('safety/needed-copies.ts', 'isUsed(view, volume, nodeId) ||', '')],
     violation: /are deleted/,
     seed: 2,
   },
@@ -47,40 +47,71 @@ export const FAULTS: readonly Fault[] = [
       edit('safety/retired-data.ts', 'if (transferredData(view).length === 0)', 'if (true)'),
     ],
     violation: /db.* lacks acknowledged writes/,
-    seed: 7,
+    seed: 12,
   },
   {
     name: 'an environment writes the host path of another',
     edits: [
       edit('safety/foreign-writers.ts', ', ...sameStorage(view, change, outside)', ''),
-      edit('safety/database-servers.ts', 'if (own.length === 0)', 'if (true)'),
-    ],
-    violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
-    seed: 12,
-  },
-  {
-    name: 'a service wakes on a node without its uploads',
-    edits: [
       edit(
-        'scheduling/scheduler/group.ts',
-        'service && idleCopiesFor(store, service, tasks)',
-        'undefined',
+        'safety/database-servers.ts',
+        'if (own.length === 0) return refusals',
+        'return refusals',
       ),
     ],
-    violation: /lacks acknowledged writes in \w+_uploads/,
-    seed: 59,
+    violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
+    seed: 20,
   },
   {
-    name: 'a drain restarts an autoscaled service without its uploads',
+    name: 'a service with several replicas restarts without its uploads',
     edits: [NO_REPLICA_RECORDS],
-    violation: /a drain has left the only copy/,
-    seed: 101,
+    violation: /web.* lacks acknowledged writes in \w+_uploads/,
+    seed: 2,
   },
   {
-    name: 'an outage restarts a service without its uploads, and nothing is reported',
-    edits: [NO_REPLICA_RECORDS],
-    violation: /no problem says so/,
-    seed: 10,
+    name: 'a database leaves its host path',
+    edits: [edit(SLOT_VOLUMES, 'return holdsData ?', 'return false ?')],
+    violation: /db.* lacks acknowledged writes in \/srv/,
+    seed: 4,
+  },
+  {
+    name: "a database fails over from its image's volume",
+    edits: [
+      edit('safety/home.ts', 'isUnwritten(view, location)', "location.volume.includes('_anon-')"),
+    ],
+    violation: /db.* lacks acknowledged writes in \w+_anon-/,
+    seed: 30,
+  },
+  {
+    name: "a service of Docker's client fails over without its volume",
+    edits: [edit(BINDINGS, 'failsOver ?', "(failsOver || !spec?.labels['stack.meaning']) ?")],
+    violation: /db.* lacks acknowledged writes/,
+    seed: 96,
+  },
+  {
+    name: 'added replicas get empty copies',
+    edits: [edit(SLOT_VOLUMES, "'once-written' : 'one'", "'once-written' : 'separate'")],
+    violation: /web.* (lacks acknowledged|does not see the) writes/,
+    seed: 2,
+  },
+  {
+    name: 'an empty copy is reported as data that was left behind',
+    edits: [
+      edit(
+        'operations/local-volumes/reconcile-copy.ts',
+        '!facts.isUnwritten && !facts.isEmpty',
+        'true',
+      ),
+      edit('problems/data.ts', '!isEmpty(view, one)', 'true'),
+    ],
+    violation: /data-left-behind .* is false/,
+    seed: 9,
+  },
+  {
+    name: 'a service without data waits for its node',
+    edits: [edit('safety/home.ts', 'isScratch(view, location)', 'false')],
+    violation: /proxy (is false|has no data)/,
+    seed: 14,
   },
   {
     name: 'node autoscaling deletes the host with the only copy',

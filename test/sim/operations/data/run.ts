@@ -25,6 +25,9 @@ const WRITE_CHANCES = [1, 1, 0.2, 0.02, 0.005];
 const PROXY_SERVICE = `${STACK}_${PROXY}`;
 /** Time for an election, for the detection of a lost node, and for the start of a task. */
 const FAILOVER_MS = 15_000;
+/** Matches the command with which the remedy for a waiting task chooses a copy, or none. */
+const REMEDY = /"shoal volume use (\S+) (?:(n\d+)|--empty)(?: --from (n\d+))?"/;
+const MAX_CHOICES = 6;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
 /** With `isUpgrading`, the project has no host path, and the migration is pending until a command adds one, or until the final checks. */
@@ -151,15 +154,21 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const { world } = session;
   if (spec.task?.container?.image.includes('bad')) return;
   if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
-  const problemOf = (...kinds: string[]) =>
-    [...world.store.all('alert')].find(
-      ({ kind, subjectName }) => subjectName === name && kinds.includes(kind),
-    );
-  const isComplete = () => {
-    const { spec } = session.service(name) ?? {};
-    const nodes = spec?.task?.placement?.maxReplicasPerNode ? world.members.length : Infinity;
-    return session.ready(name).length >= Math.min(replicasOf(spec) ?? 1, nodes);
-  };
-  const isWaiting = () => problemOf('data-unavailable') !== undefined;
-  await world.until(`${name} to run`, () => isComplete() || isWaiting(), 400_000, 500);
+  const problemOf = (kind: string) =>
+    [...world.store.all('alert')].find((one) => one.subjectName === name && one.kind === kind);
+  // Replicas that have shared a copy stay with it, even if the service now allows only one on each node.
+  const isLimited = () =>
+    session.tasks(name).some(({ status }) => status?.err.includes('replicas per node'));
+  const isComplete = () =>
+    session.ready(name).length >=
+    (isLimited() ? 1 : (replicasOf(session.service(name)?.spec) ?? 1));
+  const choiceOf = () => REMEDY.exec(problemOf('data-unavailable')?.details?.remedy ?? '');
+  for (let choices = 0; !isComplete(); choices++) {
+    await world.until(`${name} to run`, () => isComplete() || choiceOf() !== null, 400_000, 500);
+    // The problem about a node that has just returned ends without a choice.
+    if (await world.reaches(isComplete, 10_000, 500)) return;
+    const [, source = '', nodeId = '', fromNode = ''] = choiceOf() ?? [];
+    if (choices === MAX_CHOICES) world.fail('progress', `the remedies do not start ${name}`);
+    if (source !== '') await session.followRemedy(source, nodeId, fromNode);
+  }
 }

@@ -115,8 +115,8 @@ export class Programs {
       const content = store(place);
       const isCache = isIgnored && ['volume', 'anonymous'].includes(place.kind);
       const isBound = ['volume', 'path'].includes(place.kind) && !mount.source.includes('.Node.');
-      if (isBound && !isIgnored && !isScratch(mount))
-        this.slots.use(host, task, place.name, isWriting);
+      if (isBound && !isScratch(mount))
+        this.slots.use(host, task, place.name, isWriting && !isCache);
       else if (isWriting && !isCache) lineage.append(content);
       if (isWriting && !isCache && !isScratch(mount)) acknowledge(content);
     }

@@ -210,7 +210,7 @@ export function drawPeer(random: SeededRandom): ServiceSpec {
 /** A site that must survive the loss of any server. */
 export function shopSpecs(): ServiceSpec[] {
   const routed = { ...OF_SHOAL, 'shoal.http.host': ROUTED_HOST };
-  const task = { container: { mounts: [...statelessMounts('d')] } };
+  const task = { container: { mounts: [ofImage('d', '/tmp')] } };
   return [
     stackSpec('a', 'web:1', { replicas: 2, labels: routed }),
     stackSpec('b', 'db:1', { data: [`${REPLICATED}-b`], labels: OF_SHOAL }),

@@ -4,9 +4,9 @@ import type { Observer } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import { storageNames } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
-import { isRebooting } from './facts.ts';
+import { isDrained, isRebooting } from './facts.ts';
 
-const PLACE = /(?:volume|host path) ([^\s,]+),? (?:which )?is on (n\d+)/;
+const PLACE = /(?:volume|host path) ([^\s,]+),? (?:which |and .*? )?(?:is|are) on (n\d+)/;
 const SEPARATE = /separate copies of (?:volume|host path) (\S+) .*?on (n\d+(?:, n\d+)+)/;
 const OUTDATED = /mounts outdated data/;
 /** A problem that has lost its cause stays until the tasks run, and then only counts them. */
@@ -23,6 +23,8 @@ export class DataAlerts implements Observer {
   readonly #isStateless: (service: string) => boolean;
   /** Each node with the names that its tasks were to mount. */
   readonly #assigned = new Set<string>();
+  /** When each node was last drained. */
+  readonly #drainedAtMs = new Map<string, number>();
 
   /** `isStateless` reports whether a service has nothing that it must wait for. */
   constructor(world: World, isStateless: (service: string) => boolean) {
@@ -33,6 +35,8 @@ export class DataAlerts implements Observer {
 
   readonly committed: NonNullable<Observer['committed']> = ({ changes }) => {
     for (const { table, action, object, previous } of changes) {
+      if (table === 'node' && isDrained(previous))
+        this.#drainedAtMs.set(object.id, this.#world.nowMs);
       if (table === 'task' && object.nodeId !== '' && !previous?.nodeId)
         for (const name of storageNames(object)) this.#assigned.add(`${object.nodeId} ${name}`);
       if (table !== 'alert' || action === 'remove' || !KINDS.includes(object.kind)) continue;
@@ -71,7 +75,7 @@ export class DataAlerts implements Observer {
     const holder = world.host(nodeId);
     if (this.#isStateless(subjectName) && !this.#isAwaited(holder, name))
       return 'the service has no data';
-    if (kind === 'data-unavailable') return this.#unavailableFlaw(name, holder);
+    if (kind === 'data-unavailable') return this.#unavailableFlaw(message, name, holder);
     for (const [, offered = '', id = ''] of details?.remedy.matchAll(RETURN) ?? [])
       if (!this.#canHaveData(world.host(id), offered))
         return `its remedy offers the empty copy on ${id}`;
@@ -90,9 +94,14 @@ export class DataAlerts implements Observer {
     return isLacking || lastWrite === 0 ? undefined : 'every copy has that data';
   }
 
-  #unavailableFlaw(name: string, holder: Host): string | undefined {
+  #unavailableFlaw(message: string, name: string, holder: Host): string | undefined {
     const { id, disk } = holder;
-    if (!this.#isLost(holder)) return `${id} is up`;
+    if (message.endsWith('which is drained')) {
+      const drainedAtMs = this.#drainedAtMs.get(id) ?? Number.NEGATIVE_INFINITY;
+      const { store, nowMs } = this.#world;
+      if (!isDrained(store.get('node', id)) && nowMs - drainedAtMs > RETURN_MS)
+        return `${id} is not drained`;
+    } else if (!this.#isLost(holder)) return `${id} is up`;
     const copy = disk.volumes.get(name);
     const isStaged = [...disk.staged.keys()].some((key) => key.startsWith(`${name}/`));
     // The managers cannot know whether a task that a lost node has received has started.

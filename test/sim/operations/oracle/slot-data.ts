@@ -181,10 +181,13 @@ export class SlotData {
   #checkStart(task: Task, name: string, slot: Slot, history: History | undefined): void {
     const choice = this.#choices.get(name);
     const isChosen = choice?.nodeId === task.nodeId || (history && choice?.history === history);
-    if (isChosen || choice?.taskIds.includes(task.id)) return;
+    const isIgnored = task.serviceLabels[PLACE_VOLUME_LABEL] === 'ignore';
+    if (isChosen || isIgnored || choice?.taskIds.includes(task.id)) return;
     const all = this.#historiesOf(name).filter(({ isGivenUp }) => !isGivenUp);
     const own = all.filter((one) => one === slot.history);
-    const expected = own.length > 0 || history ? own : this.#expectedByNewSlot(task, name, all);
+    const hasOwnCopy = slot.taskId !== undefined && this.#spread.has(name);
+    const expected =
+      own.length > 0 || history || hasOwnCopy ? own : this.#expectedByNewSlot(task, name, all);
     const text = `${taskName(task)} lacks acknowledged writes in ${name}`;
     for (const missed of expected.filter((one) => one !== history)) {
       if (!missed.isReleased && !slot.mayLeave && !this.#wasUnknown(missed, task))
@@ -291,7 +294,9 @@ export class SlotData {
         this.#slotOf(task, name).mayLeave = true;
       for (const history of this.#historiesOf(name)) {
         const isLost = this.#nodesOf(history).some((id) => !isUp(store.get('node', id)));
-        if (isLost && has(PLACE_VOLUME_LABEL, 'prefer')) history.isReleased = true;
+        // A host path does not move, so the policy also leaves it in a drain.
+        const isLeft = isLost || name.startsWith('/');
+        if (isLeft && has(PLACE_VOLUME_LABEL, 'prefer')) history.isReleased = true;
         if (this.#spread.has(name) && has(PLACE_COPIES_LABEL, 'one')) history.isReleased = true;
       }
       const isKnown =
@@ -303,10 +308,32 @@ export class SlotData {
       const isSeparate =
         hasSeparateCopies(spec) ||
         hasSeparateCopies(spec && { ...spec, labels: task.serviceLabels, task: task.spec });
-      if (this.#cannotShare(task, name)) this.#spread.add(name);
-      else if (!isKnown && !isSeparate) addsCopy.add(name);
+      if (this.#cannotShare(task, name) || this.#isKeptApart(task, name)) this.#spread.add(name);
+      else if (!isKnown && !isSeparate && !this.#isUnshared(task, name)) addsCopy.add(name);
     }
     this.#assignments.set(task.id, { atMs: nowMs, addsCopy });
+  }
+
+  /** Reports whether a task's service is new to a host path of which other services have separate copies. */
+  #isUnshared({ serviceName }: Task, name: string): boolean {
+    const own = [...this.#slots].filter(([key]) => key.startsWith(`${serviceName} `));
+    return (
+      name.startsWith('/') &&
+      this.#spread.has(name) &&
+      own.every(([, slots]) => !slots.get(name)?.history)
+    );
+  }
+
+  /** Reports whether the copies of another name keep the replicas of a task's service on several nodes. */
+  #isKeptApart(task: Task, name: string): boolean {
+    const hasSeveral = (other: string) =>
+      this.#spread.has(other) || (isBindVolumeName(other) && this.#historiesOf(other).length > 1);
+    return (
+      storageNames(task).some((other) => other !== name && hasSeveral(other)) &&
+      [...this.#world.store.tasksOfService(task.serviceId)].some(
+        ({ slot, nodeId }) => slot !== task.slot && nodeId !== task.nodeId,
+      )
+    );
   }
 
   /** Reports whether the constraints or the policy of a task keep it from the copy that another service uses. */
@@ -315,6 +342,8 @@ export class SlotData {
     const constraints = parseConstraints(spec?.placement?.constraints ?? []);
     const isPreferred = serviceLabels[PLACE_VOLUME_LABEL] === 'prefer';
     if (constraints.length === 0 && !isPreferred) return false;
+    // With this policy, a host path only attracts tasks.
+    if (isPreferred && name.startsWith('/')) return true;
     if (isPreferred && PLACE_GROUP_LABEL in serviceLabels) return false;
     return [...store.all('task')].some((other) => {
       const node = store.get('node', other.nodeId);
@@ -358,7 +387,7 @@ export class SlotData {
 export function hasSeparateCopies(spec: ServiceSpec | undefined): boolean {
   if (spec === undefined) return false;
   const { labels, task, mode, autoscale } = spec;
-  if (mode?.$case.startsWith('global')) return true;
+  if (mode?.$case.startsWith('global') || labels[PLACE_VOLUME_LABEL] === 'ignore') return true;
   if (PLACE_COPIES_LABEL in labels) return labels[PLACE_COPIES_LABEL] === 'per-node';
   const hasSeveral =
     (replicasOf(spec) ?? 1) > 1 || autoscale !== undefined || 'autoscale.max' in labels;
