@@ -29,7 +29,7 @@ export const NIGHTLY = [
   'test/e2e/capacity.test.ts',
   // git.test.ts, and the simulation in test/manager/operations/git.
   'test/e2e/git-shop.test.ts',
-  // tutorial.test.ts, failures.test.ts, which deploys the shop, and test/docs.
+  // tutorial.test.ts, failures.test.ts, which deploys the shop, django.test.ts, and test/docs.
   'test/e2e/examples.test.ts',
   // test/manager/operations/migration, and the migration in upgrade.test.ts.
   'test/e2e/migration-snapshot.test.ts',
@@ -69,6 +69,7 @@ export const SLOWEST = [
   'test/e2e/restore.test.ts',
   'test/e2e/upgrade.test.ts',
   'test/e2e/backups.test.ts',
+  'test/e2e/django.test.ts',
   'test/e2e/lost-server.test.ts',
   'test/e2e/provision.test.ts',
   'test/e2e/image-sharing.test.ts',

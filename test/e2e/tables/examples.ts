@@ -85,6 +85,11 @@ export const EXAMPLES: readonly Guide[] = [
     'example.com/news': { eventuallyShows: /<h1>News/ },
     curl: { eventuallyShows: /<h1>Hello/ },
   }),
+  example('django', {
+    curl: { eventuallyShows: /<h1>Uploads/ },
+    'shoal scale': { shows: /django_worker scaled to 3/ },
+    'shoal status': { ...STATUS, shows: /^worker +3\/3 /m },
+  }),
   example('nats-worker', {
     'service ls': { eventuallyShows: /jobs_worker +replicated +0\/0/ },
     enqueue: { shows: /^queued 20 jobs$/m },
