@@ -1,11 +1,12 @@
 // Finds the services whose replicas have to run on one node, because they share one copy of their data.
 
 import { PLACE_GROUP_LABEL, PLACE_PREFIX, STACK_LABEL } from '../../labels/names.ts';
+import { isWithin } from '../../model/volume/bind-paths.ts';
 import { isScratchTarget } from '../../model/volume/classify.ts';
 import { defaultsToOneCopy, sharesOneCopy } from '../../model/volume/copies.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import type { OneCopyObstacle } from '../../model/volume/one-copy-text.ts';
-import { databaseOfView } from './database-kinds.ts';
+import { databaseKindOf, databaseOfView, dataDirectoryOf } from './database-kinds.ts';
 import type { Facts, Transition } from './facts.ts';
 import type { Finding } from './findings.ts';
 import { isOfSlot, isPerNode, isPersistent, type Place, placesOf } from './places.ts';
@@ -29,8 +30,10 @@ export function commonPlaces(service: ServiceView): Place[] {
 /** Reports each limit once, in the release that causes it. */
 export function oneCopyFindings({ before, after }: Transition, facts: Facts): Finding[] {
   return after.flatMap((next): Finding[] => {
-    const data = tyingPlace(next, facts)?.storage;
-    if (data === undefined) return [];
+    const place = tyingPlace(next, facts);
+    // The managers refuse a second server on a database's files, with a remedy that fits a database.
+    if (place === undefined || hasDatabaseFiles(next, place)) return [];
+    const data = place.storage;
     const now = before.find(({ name }) => name === next.name);
     const isNew =
       now === undefined ||
@@ -44,6 +47,12 @@ export function oneCopyFindings({ before, after }: Transition, facts: Facts): Fi
     const isWorse = isNew || obstacleOf(now, facts) !== obstacle || countOf(next) > countOf(now);
     return isWorse ? [{ code: 'replicas-cannot-fit', ...fields, obstacle }] : [];
   });
+}
+
+function hasDatabaseFiles(service: ServiceView, { mount }: Place): boolean {
+  const kind = databaseKindOf(service);
+  const directory = kind && dataDirectoryOf(service, kind).path;
+  return directory !== undefined && !mount.isReadOnly && isWithin(mount.target, directory);
 }
 
 /** Returns the storage that keeps the replicas of a service on one node, if any. */

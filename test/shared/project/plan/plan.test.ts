@@ -960,6 +960,9 @@ test('the plan names the one node of replicas once', (t) => {
   t.true(isNamed(two(), two('/srv/a:/data')));
   t.false(isNamed(two(), two('/srv/a:/data'), { remotePaths: ['/srv/a'] }));
   t.false(isNamed(two('a:/data'), db(['a:/data'], replicas(3))));
+  const postgres = { image: 'postgres:17', ...replicas(2) };
+  t.false(isNamed({}, db(['a:/var/lib/postgresql/data'], postgres)));
+  t.true(isNamed({}, db(['a:/dumps'], postgres)));
   for (const mount of ['spread:/data', 'slots:/data', 'nfs:/data', 'a:/var/log', '/srv/a:/data:ro'])
     t.false(isNamed({}, two(mount)), mount);
 });
