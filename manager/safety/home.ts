@@ -69,7 +69,10 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
   }
   const node = view.get('node', nodeId);
   const ignoresDrain = move?.isInUse === true && isLeaving(node) && !isCordoned(node);
-  return { kind: 'node', nodeId, reason: here, move: progress, ignoresDrain };
+  // An unwritten volume, such as a shipped configuration file, is not why the set has to run there.
+  const data = [first, ...others].find((copy) => !isUnwritten(view, copy)) ?? first;
+  const why = `${dataText(data.volume)} is on ${hostnameOf(view, nodeId)}`;
+  return { kind: 'node', nodeId, reason: why, move: progress, ignoresDrain };
 }
 
 /** Returns how a task's volumes tie it to its node. Returns undefined if the ordinary rules apply. */

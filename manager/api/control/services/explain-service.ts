@@ -68,10 +68,12 @@ export function explainService(
   const group = groupOf(store, cluster, [task]);
   const isGlobal = service.spec?.mode?.$case.startsWith('global') ?? false;
   const next = isGlobal ? undefined : nextNode(cluster, group);
-  const nodes = evaluateNodes(cluster, group).map(({ node, refusal = '', ...counts }) => ({
+  const oneCopy = oneCopyLimit(store, service);
+  const home = oneCopy === undefined ? undefined : group.local?.home;
+  const nodes = evaluateNodes(cluster, group).map(({ node, refusal, ...counts }) => ({
     nodeId: node.id,
     hostname: displayName('node', node),
-    refusal,
+    refusal: refusal ?? (home?.kind === 'node' && home.nodeId !== node.id ? home.reason : ''),
     ...counts,
     next: node.id === next?.id,
     account: nodeAccount(cluster, node),
@@ -88,7 +90,7 @@ export function explainService(
     moreTasks: Math.max(0, tasks.length - MAX_TASKS),
     expectedSize: explainSize(task, cluster.sizes, store.get('autoscaling', service.id)?.size),
     canary: explainCanary(store, service),
-    oneCopy: oneCopyLimit(store, service),
+    oneCopy,
     killedTasks: kills && killsText(kills),
     failedUpdate: failedUpdateText(store, service),
     rebalancing: explainRebalancing(
