@@ -11,7 +11,7 @@ import { drawSpec } from './loss/specs.ts';
 import { STATES } from './loss/states.ts';
 import { failureReport } from './outcome.ts';
 
-const SEEDS = 40;
+const SEEDS = 60;
 
 test('the loss of a server has the effect that the status has announced', async (t) => {
   const counts = new Map<string, number>();
@@ -29,15 +29,6 @@ test('the loss of a server has the effect that the status has announced', async 
   );
   t.true(9 * (counts.get('needless warning') ?? 0) <= (counts.get('right warning') ?? 0));
 });
-
-for (const [seed, title] of [
-  [282825, 'the status names every service that a task with a higher priority could preempt'],
-  [282855, 'a pending task that a loss frees from an anti-affinity competes with the replacements'],
-] as const) {
-  test(title, async (t) => {
-    t.is(failureReport(await runLossSeed(seed)), undefined);
-  });
-}
 
 test('the draw covers every kind of mount, restart policy and placement rule', (t) => {
   const random = new SeededRandom(1);

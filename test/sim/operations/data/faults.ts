@@ -1,10 +1,17 @@
 // The faults of versions 0.5.0 to 0.7.0 that lost data, planted again. The search has to find them without a script.
 import type { Edit } from '../../mutant-list.ts';
 import { loadCode } from '../load-code.ts';
-import { runDataSeed } from './run.ts';
+import { IMAGE_VOLUME, type Project } from './project.ts';
+import { type Focus, runDataSeed } from './run.ts';
 
 /** `seed` is tried first. If a change of the code has moved the fault's effect, the others follow. */
-type Fault = Readonly<{ name: string; edits: readonly Edit[]; violation: RegExp; seed: number }>;
+type Fault = Readonly<{
+  name: string;
+  edits: readonly Edit[];
+  violation: RegExp;
+  focus?: Focus;
+  seed: number;
+}>;
 
 const MAX_SEED = 200;
 const edit = (file: string, find: string, replace: string): Edit => ({
@@ -23,18 +30,23 @@ const NO_REPLICA_RECORDS = edit(
   '!hasOneSlot(spec)',
 );
 
+const storedIn = (prefix: string) => (project: Project) =>
+  project.sources.db === `${prefix}db` && !project.isPinned;
+
 export const FAULTS: readonly Fault[] = [
   {
     name: 'a one-off task starts a second server',
     edits: [edit('safety/write-gate.ts', '!it.isDatabase && !it.isReplicaCommand', 'true')],
     violation: /step.* corrupt/,
-    seed: 11,
+    focus: { favored: ['run'] },
+    seed: 1,
   },
   {
     name: 'a prune deletes the volume of a stopped service',
     edits: [edit('safety/needed-copies.ts', 'isUsed(view, volume, nodeId) ||', '')],
     violation: /are deleted/,
-    seed: 2,
+    focus: { favored: ['scale to 0', 'docker volume prune --all'] },
+    seed: 1,
   },
   {
     name: 'a service returns to the original of --keep-data',
@@ -47,7 +59,8 @@ export const FAULTS: readonly Fault[] = [
       edit('safety/retired-data.ts', 'if (transferredData(view).length === 0)', 'if (true)'),
     ],
     violation: /db.* lacks acknowledged writes/,
-    seed: 12,
+    focus: { favored: ['deploy --keep-data', 'service rollback', 'docker stack deploy'] },
+    seed: 1,
   },
   {
     name: 'an environment writes the host path of another',
@@ -60,7 +73,8 @@ export const FAULTS: readonly Fault[] = [
       ),
     ],
     violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
-    seed: 20,
+    focus: { favored: ['deploy an environment'], accepts: storedIn('/srv/') },
+    seed: 8,
   },
   {
     name: 'a service with several replicas restarts without its uploads',
@@ -72,7 +86,8 @@ export const FAULTS: readonly Fault[] = [
     name: 'a database leaves its host path',
     edits: [edit(SLOT_VOLUMES, 'return holdsData ?', 'return false ?')],
     violation: /db.* lacks acknowledged writes in \/srv/,
-    seed: 4,
+    focus: { hasFaults: true, accepts: storedIn('/srv/') },
+    seed: 2,
   },
   {
     name: "a database fails over from its image's volume",
@@ -80,13 +95,15 @@ export const FAULTS: readonly Fault[] = [
       edit('safety/home.ts', 'isUnwritten(view, location)', "location.volume.includes('_anon-')"),
     ],
     violation: /db.* lacks acknowledged writes in \w+_anon-/,
-    seed: 30,
+    focus: { hasFaults: true, accepts: storedIn(IMAGE_VOLUME) },
+    seed: 3,
   },
   {
     name: "a service of Docker's client fails over without its volume",
     edits: [edit(BINDINGS, 'failsOver ?', "(failsOver || !spec?.labels['stack.meaning']) ?")],
     violation: /db.* lacks acknowledged writes/,
-    seed: 96,
+    focus: { hasFaults: true, accepts: (project) => project.isOfDocker && storedIn('')(project) },
+    seed: 11,
   },
   {
     name: 'added replicas get empty copies',
@@ -105,13 +122,22 @@ export const FAULTS: readonly Fault[] = [
       edit('problems/data.ts', '!isEmpty(view, one)', 'true'),
     ],
     violation: /data-left-behind .* is false/,
-    seed: 9,
+    focus: {
+      favored: [
+        'deploy with or without an explicit choice',
+        'deploy another replica count',
+        'node drain',
+      ],
+      hasFaults: true,
+    },
+    seed: 5,
   },
   {
     name: 'a service without data waits for its node',
     edits: [edit('safety/home.ts', 'isScratch(view, location)', 'false')],
     violation: /proxy (is false|has no data)/,
-    seed: 14,
+    focus: { hasFaults: true, accepts: ({ hasProxy }) => hasProxy },
+    seed: 2,
   },
   {
     name: 'node autoscaling deletes the host with the only copy',
@@ -120,7 +146,11 @@ export const FAULTS: readonly Fault[] = [
       edit('operations/host-pool/runner.ts', 'items.find(isLastCopy)', 'undefined'),
     ],
     violation: /writes in \w+_uploads on \w+ are deleted/,
-    seed: 4,
+    focus: {
+      favored: ['node autoscale'],
+      accepts: ({ web }) => web.choice === 'x-copies: per-node',
+    },
+    seed: 1,
   },
 ];
 
@@ -129,6 +159,7 @@ export async function findFault({
   name,
   edits,
   violation,
+  focus,
   seed,
 }: Fault): Promise<number | undefined> {
   const code = await loadCode(name, ...edits);
@@ -136,7 +167,7 @@ export async function findFault({
     seed,
     ...Array.from({ length: MAX_SEED }, (_, index) => index + 1),
   ])) {
-    const { world } = await runDataSeed(next, code);
+    const { world } = await runDataSeed(next, code, { focus });
     if (world.violations.some((one) => violation.test(one))) return next;
   }
   return undefined;

@@ -15,7 +15,7 @@ import { unfinishedMoves } from '../settle.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
 import { COMMANDS, type CommandName } from './commands.ts';
-import { drawProject, EXTERNAL_NETWORK, PROXY } from './project.ts';
+import { drawProject, EXTERNAL_NETWORK, PROXY, type Project } from './project.ts';
 import { Session } from './session.ts';
 
 const STEPS = 14;
@@ -30,17 +30,31 @@ const REMEDY = /"shoal volume use (\S+) (?:(n\d+)|--empty)(?: --from (n\d+))?"/;
 const MAX_CHOICES = 6;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
-/** With `isUpgrading`, the project has no host path, and the migration is pending until a command adds one, or until the final checks. */
+export type RunOptions = Readonly<{
+  /** With this, the project has no host path, and the migration is pending until a command adds one, or until the final checks. */
+  isUpgrading?: boolean;
+  /** Narrows the draw, so that the search for a planted fault needs only a few seeds. */
+  focus?: Focus | undefined;
+}>;
+
+export type Focus = Readonly<{
+  favored?: readonly CommandName[];
+  hasFaults?: true;
+  accepts?: (project: Project) => boolean;
+}>;
+
 export async function runDataSeed(
   seed: number,
   code?: Code,
-  isUpgrading = false,
+  { isUpgrading = false, focus = {} }: RunOptions = {},
 ): Promise<Outcome> {
   const cluster = { managers: 3, workers: 2, taskHistoryLimit: 2, reportsStorage: true };
   const world = await World.start({ seed, code, isUpgrading, ...cluster });
   const { random, journal } = world;
   let project = drawProject(random);
-  while (isUpgrading && JSON.stringify(project).includes('"/')) project = drawProject(random);
+  const { accepts = () => true } = focus;
+  while (!accepts(project) || (isUpgrading && JSON.stringify(project).includes('"/')))
+    project = drawProject(random);
   const session = new Session(world, project);
   session.writeChance = random.pick(WRITE_CHANCES);
   journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
@@ -53,8 +67,8 @@ export async function runDataSeed(
     await world.until('the first release', () => !session.isReleasing);
     if (session.project.isOfDocker) await world.run(3_000);
     // A run repeats a few commands, so that the same two often meet.
-    const favored = random.shuffled(DRAWN).slice(0, 5);
-    world.hasFaults = seed % 3 === 0;
+    const favored = focus.favored ?? random.shuffled(DRAWN).slice(0, 5);
+    world.hasFaults = focus.hasFaults ?? seed % 3 === 0;
     for (let step = 0; step < STEPS; step++) {
       if (isUpgrading && hasHostPath(world)) world.migrate();
       await perform(session, random.pick(random.chance(0.6) ? favored : DRAWN));
