@@ -120,7 +120,7 @@ test.serial(
     const { host } = await taskOf('shop_db');
     const manager = otherThan(host);
     const script = '[ -s /data/id ] || hostname >/data/id; exec serve';
-    const flags = `-d --constraint node.hostname==${host.name} --mount src=legacy,dst=/data`;
+    const flags = `-d --constraint node.hostname==${host.name} --mount src=legacy,dst=/data --label shoal.place-volume=prefer`;
     await cluster.create(manager, 'legacy', flags, 'sh', '-c', script);
     const readId = async () => {
       const { task } = await taskOf('legacy', manager);

@@ -186,12 +186,14 @@ test.serial(
         'rshared rslave shared slave',
       ],
     });
-    const anonymous = async () => (await cluster.ok(host, 'volume ls -q')).match(/\w{64}/g) ?? [];
-    t.is((await anonymous()).length, 2);
+    const count = async (name: RegExp) =>
+      (await cluster.ok(host, 'volume ls -q')).match(name)?.length ?? 0;
+    // The volume to which the task has written gets the name of its slot.
+    await until('two anonymous volumes', async () => (await count(/\w{64}|valued_anon-/g)) === 2);
     await cluster.ok(host, 'service rm valued');
     await until(
-      'anonymous volumes to go with their task',
-      async () => (await anonymous()).length === 0,
+      'unwritten anonymous volumes to be deleted with their task',
+      async () => (await count(/\w{64}/g)) === 0,
     );
   },
 );

@@ -20,7 +20,6 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import {
   HTTP_HOST_LABEL,
   HTTP_PORT_LABEL,
-  PLACE_VOLUME_LABEL,
   PUBLIC_ADDRESS_LABEL,
   STACK_LABEL,
 } from '../../../shared/labels/names.ts';
@@ -111,7 +110,7 @@ function stackActions(index: number, hasRoute: boolean): StoreAction[] {
   const db = serviceOf(
     'db',
     1,
-    { [PLACE_VOLUME_LABEL]: 'follow' },
+    {},
     {
       task: {
         container: {

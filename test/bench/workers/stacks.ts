@@ -28,6 +28,8 @@ export const LIBRARIES = {
 } as const;
 export type Library = keyof typeof LIBRARIES;
 
+const EVENTS_TARGET = '/var/log/events';
+
 type Service = Record<string, unknown> & { 'x-autoscale'?: object };
 type Compose = { services: Record<string, Service>; secrets?: object };
 
@@ -87,12 +89,13 @@ export function composeFile(library: Library, events: string, autoscale: object)
   }
   const gems = '{lib/ruby/{vendor_ruby,3.*},lib/*/ruby/3.*,share/rubygems-*/all/gems/*/lib}';
   const environment = {
-    EVENTS: events,
+    EVENTS: EVENTS_TARGET,
     PATH: `/app/bin:${dirname(process.execPath)}:${PACKAGES}/usr/bin:${TEST_CACHE}/bin:/usr/bin`,
     RUBYLIB: globSync(join(PACKAGES, 'usr', gems)).join(':'),
   };
   const programs = ['/usr', TEST_CACHE, MODULES].map((path) => `${path}:${path}:ro`);
-  const eventsMount = { type: 'bind', source: events, target: events, 'x-shared': true };
+  // A directory for logs does not keep the workers on one node.
+  const eventsMount = { type: 'bind', source: events, target: EVENTS_TARGET, 'x-shared': true };
   if (services.redis) services.redis.working_dir = '/data';
   for (const service of Object.values(services)) {
     const volumes = (service.volumes as unknown[] | undefined) ?? [eventsMount];

@@ -26,7 +26,7 @@ export const FIRST_FILE: StackFile = {
   versions: { web: 0, files: 0, database: 0, etcd: 0 },
 };
 
-/** Returns the Compose file as JSON. `shoal stack deploy` gives its volumes the policy `follow`. */
+/** Returns the Compose file as JSON. */
 export function composeFile({ databaseName, webReplicas, versions, broken }: StackFile): string {
   const common = (version: number, health: string) => ({
     image: IMAGES.shop,

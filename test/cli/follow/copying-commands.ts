@@ -35,17 +35,13 @@ async function createData({ host, engine }: Setting): Promise<void> {
   await writeFile(join(host.folder, 'volumes/data/_data/rows'), ROWS);
 }
 
-/** The installed packages of a service that can get a second replica have no record, so the client copies them. */
 async function createDataWithService(setting: Setting): Promise<void> {
   const { engine, shoal } = setting;
   await createData(setting);
   await shoal('node drain h2');
   await engine.post('/services/create', {
     Name: 'db',
-    Labels: { 'autoscale.max': '2', 'autoscale.cpu': '500m' },
-    TaskTemplate: {
-      ContainerSpec: { Image: 'db:1', Mounts: [{ ...Mounts[0], Target: '/app/node_modules' }] },
-    },
+    TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } },
     UpdateConfig: { Monitor: 1 },
   });
   await shoal('service scale db=1');
@@ -176,6 +172,8 @@ export const COPYING_SCENARIOS: readonly Scenario[] = [
     line: 'volume move data --to h2 --allow-downtime',
     variant: 'without a record',
     prepare: createDataWithService,
+    // Managers of the previous release do not record every volume, and the client then copies it.
+    script: () => (call) => (call === 'GET /cluster/volume-locations' ? [] : undefined),
     once: UPLOAD,
     isDone: (host) =>
       hasRows(host, 'far-volumes') &&

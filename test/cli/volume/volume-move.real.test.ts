@@ -12,10 +12,18 @@ import { EngineHost } from '../../support/engine-host.ts';
 const never = new AbortController().signal;
 const quiet = () => undefined;
 
-async function setUp(t: ExecutionContext) {
+/** Hides the records of volumes. Managers of the previous release do not record every volume, and the client then copies it. */
+class EngineWithoutRecords extends Engine {
+  override get<T>(...args: Parameters<Engine['get']>): Promise<T> {
+    const isList = args[0].startsWith('/cluster/volume-locations');
+    return isList ? Promise.resolve([] as T) : super.get<T>(...args);
+  }
+}
+
+async function setUp(t: ExecutionContext, Client = Engine) {
   const host = await EngineHost.start();
   t.teardown(() => host.close());
-  const engine = new Engine(`unix://${host.socketPath}`);
+  const engine = new Client(`unix://${host.socketPath}`);
   await engine.post('/volumes/create', { Name: 'data', Labels: { of: 'a=b' } });
   await writeFile(join(host.folder, 'volumes/data/_data/rows'), 'one\n'.repeat(500_000));
   const move = (
@@ -41,20 +49,13 @@ async function setUp(t: ExecutionContext) {
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   };
-  const serve = (
-    name: string,
-    constraints: string[] = [],
-    volume = 'data',
-    Labels: Record<string, string> = {},
-    Target = '/data',
-  ) =>
+  const serve = (name: string, constraints: string[] = [], volume = 'data') =>
     engine.post('/services/create', {
       Name: name,
-      Labels,
       TaskTemplate: {
         ContainerSpec: {
           Image: 'db:1',
-          Mounts: [{ Type: 'volume', Source: volume, Target }],
+          Mounts: [{ Type: 'volume', Source: volume, Target: '/data' }],
         },
         Placement: { Constraints: constraints },
       },
@@ -105,13 +106,11 @@ test('a volume move leaves a service unchanged if its constraints exclude the ta
 });
 
 test('Ctrl-C during the copy leaves the service in place and no data on the target node', async (t) => {
-  const { host, move, serve, place, far } = await setUp(t);
+  const { host, move, serve, place, far } = await setUp(t, EngineWithoutRecords);
   // The node with fewer tasks gets the next one.
   await serve('other', ['node.hostname==h2'], 'logs');
   t.is(await place('other'), 'h2');
-  // The installed packages of a service that can get a second replica have no record, so the client copies them.
-  const autoscaled = { 'autoscale.max': '2', 'autoscale.cpu': '500m' };
-  await serve('db', [], 'data', autoscaled, '/app/node_modules');
+  await serve('db');
   t.is(await place('db'), 'h1');
   const stop = new AbortController();
   const progress = () => stop.abort(new Error('stopped'));
