@@ -60,8 +60,6 @@ services:
 volumes:
   pgdata:
   uploads:
-    # If you scale the service, all replicas run beside this volume, and see the same files.
-    x-copies: one
 
 secrets:
   db_password:

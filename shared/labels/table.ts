@@ -436,7 +436,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     ...setting('placement', 'service'),
     format: 'A name',
     description:
-      'Adds the service to a [placement group](local-volumes.md#placement-groups). All services of a stack that have the same value in this label run on the same node. The label applies only to a service that has one replica, or that has `shoal.place-copies: one`.',
+      'Adds the service to a [placement group](local-volumes.md#placement-groups). All services of a stack that have the same value in this label run on the same node. The label does not apply to a service whose replicas have [separate copies](local-volumes.md#copies-of-replicas).',
   },
   [names.PLACE_GROUP_RESERVE_LABEL]: {
     ...setting('placement', 'service'),
