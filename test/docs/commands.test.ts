@@ -48,6 +48,7 @@ const PAGES_WITH_DOCKER: Readonly<Record<string, string>> = {
   'docs/guides/containers.md': "Only Docker's client starts standalone containers.",
   'docs/guides/move-from-docker.md': 'Its reader still runs Docker.',
   'docs/guides/plugins.md': "Only Docker's client installs managed plugins.",
+  'examples/django/README.md': 'The same files also run with Docker Compose.',
 };
 
 /** Returns the arguments of each invocation of a program in a page's code blocks and code spans. */
