@@ -28,7 +28,8 @@ const SERVICES: Readonly<Record<string, Service>> = {
   },
   published: {
     replicas: 4,
-    flags: `--network backend --publish ${PUBLISHED_PORT}:80 --config settings --mount type=volume,dst=/data`,
+    flags: `--network backend --publish ${PUBLISHED_PORT}:80 --config settings --mount type=volume,dst=/data
+      --label shoal.place-volume=ignore`,
     start: 'cp /settings /data/; httpd -v -h /www',
     lifetimeS: 8,
   },
