@@ -74,6 +74,7 @@ import { HostContents } from './volume/io/host-contents.ts';
 import { isPlainDirectory, LocalVolumes } from './volume/io/local-volumes.ts';
 import { kernelMounter } from './volume/io/mounter.ts';
 import { PausedUsers } from './volume/io/paused-users.ts';
+import { SlotVolumes } from './volume/io/slot-volumes.ts';
 import { UnwrittenVolumes } from './volume/io/unwritten-volumes.ts';
 import { VolumeArchives } from './volume/io/volume-archives.ts';
 import { VolumeBackups } from './volume/io/volume-backups.ts';
@@ -103,6 +104,7 @@ export const PAUSED_USERS = token<PausedUsers>('PausedUsers');
 export const VOLUME_CLAIMS = token<VolumeClaims>('VolumeClaims');
 export const VOLUME_CARRIER = token<VolumeCarrier>('VolumeCarrier');
 export const VOLUME_COPIES = token<VolumeCopies>('VolumeCopies');
+export const SLOT_VOLUMES = token<SlotVolumes>('SlotVolumes');
 export const UNWRITTEN_VOLUMES = token<UnwrittenVolumes>('UnwrittenVolumes');
 export const HOST_CONTENTS = token<HostContents>('HostContents');
 const CONNECTIONS = token<HostConnections>('Connections');
@@ -594,6 +596,19 @@ function registerStorage({ flags, paths, log }: Context): void {
       }),
   );
   provide(
+    SLOT_VOLUMES,
+    () =>
+      new SlotVolumes({
+        volumes: resolve(VOLUMES),
+        copies: resolve(VOLUME_COPIES),
+        runtime: resolve(RUNTIME),
+        isUnwritten: (volume) => resolve(UNWRITTEN_VOLUMES).isUnwritten(volume),
+        // A search of the volume updates the report.
+        report: (volume) => resolve(UNWRITTEN_VOLUMES).isUnwritten(volume),
+        log,
+      }),
+  );
+  provide(
     VOLUME_CARRIER,
     () =>
       new VolumeCarrier({
@@ -613,6 +628,8 @@ function registerStorage({ flags, paths, log }: Context): void {
         runtime: resolve(RUNTIME),
         tool: resolve(FILE_TOOL),
         layers: new ContainerLayers(resolve(CONTAINERD)),
+        isUnwritten: async (name) =>
+          resolve(UNWRITTEN_VOLUMES).isUnwritten(await resolve(VOLUMES).get(name)),
       }),
   );
 }

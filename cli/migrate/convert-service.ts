@@ -79,7 +79,7 @@ export function convertService(
     problems,
     notes: [
       ...(container?.Mounts?.some(({ Type, Source }) => Type === 'volume' && !Source)
-        ? ['anonymous volumes start empty, as for every new task']
+        ? ['anonymous volumes start empty']
         : []),
       ...(isHeld
         ? [`a constraint is added to pin the service to ${home}, which has its volume`]

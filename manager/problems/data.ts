@@ -12,6 +12,7 @@ import { noDestinationRemedy } from '../../shared/maintenance/drain-text.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { isDataMount } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
+import { taskSpecOf } from '../../shared/model/volume/kept-mounts.ts';
 import { leftDataCause } from '../../shared/model/volume/left-data.ts';
 import { useOf, usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
 import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
@@ -191,7 +192,7 @@ function nearlyFull(view: ReadView, volume: Volume, percent: number): Finding {
 
 /** Returns the writable local volumes that hold data on a node's disk. */
 function localRows(view: ReadView, service: Service): VolumeRowJson[] {
-  const mounts = (service.spec?.task?.container?.mounts ?? []).filter(
+  const mounts = (taskSpecOf(service)?.container?.mounts ?? []).filter(
     (mount) => mount.type === 'volume' && !isClusterMount(mount) && mount.source !== '',
   );
   if (mounts.length === 0) return [];

@@ -1,5 +1,6 @@
 // No planned action leaves a service with fewer ready replicas than its replica count minus its update parallelism.
 // The services of an availability group count as one service with a parallelism of 1.
+
 import { NodeAvailability, type Service, type Task } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { CSI_ID_LABEL } from '../../shared/labels/names.ts';
@@ -10,6 +11,7 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { slotName } from '../../shared/model/service/task-name.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
+import { taskSpecOf } from '../../shared/model/volume/kept-mounts.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import type { Presence } from '../model/loop/presence.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
@@ -310,7 +312,7 @@ function globalNodes(
   tasks: readonly Task[],
   occupied: ReadonlySet<SlotId>,
 ): string[] {
-  const spec = service.spec?.task;
+  const spec = taskSpecOf(service);
   return [...new Set(tasks.map(({ nodeId }) => nodeId))].filter((id) => {
     const node = view.get('node', id);
     if (node === undefined) return false;

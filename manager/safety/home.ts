@@ -1,4 +1,5 @@
 // Decides where the tasks of a volume set can start. Only the gate for writing lets them start without their recorded data.
+
 import {
   CopyStart,
   NodeAvailability,
@@ -10,6 +11,7 @@ import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
+import { keptMountsOf, withKeptMounts } from '../../shared/model/volume/kept-mounts.ts';
 import { dataText } from '../../shared/model/volume/left-data.ts';
 import type { Reason } from '../../shared/reasons/codes.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
@@ -78,9 +80,10 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
 /** Returns how a task's volumes tie it to its node. Returns undefined if the ordinary rules apply. */
 export function tieOf(view: LocationView, service: Service, task: Task): Tie | undefined {
   if (task.nodeId === '') return undefined;
-  const replaced = slotData(service, task.spec, dataSlotOf(task)).find((data) =>
-    hasOtherCopy(view, service, task, data),
-  );
+  const replaced =
+    slotData(service, task.spec, dataSlotOf(task)).find((data) =>
+      hasOtherCopy(view, service, task, data),
+    ) ?? missingKeptVolume(view, service, task);
   if (replaced !== undefined)
     return { kind: 'leave', reason: { code: 'volume-replaced', volume: replaced.name } };
   const set = setOfTask(view, service, task);
@@ -131,6 +134,16 @@ function hasOtherCopy(view: LocationView, service: Service, task: Task, data: Sl
     (other) => other.slot === task.slot && other.nodeId === copy.nodeId && isActive(other),
   );
   return !isHandedOver && !isPreStart(task) && !canStayApart(view, service, data, copy);
+}
+
+/** Returns a volume that a task lacks, because an earlier task of its slot has written to it after the task was created. */
+function missingKeptVolume(view: LocationView, service: Service, task: Task): SlotData | undefined {
+  const kept = keptMountsOf(service);
+  if (kept.length === 0 || isPreStart(task)) return undefined;
+  const own = slotData(service, task.spec, task.slot).map(({ name }) => name);
+  return slotData(service, withKeptMounts(task.spec, kept), task.slot).find(
+    ({ name }) => !own.includes(name) && boundCopy(view, service, task.slot, name)?.nodeId,
+  );
 }
 
 /** Returns the volumes for which a set waits, because their node is down or was removed. */

@@ -7,6 +7,7 @@ import type { UpdateOrder } from '../../shared/model/http/update-order.ts';
 import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
 import { isAutoReplicated } from '../../shared/model/volume/auto-replication.ts';
 import { isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
+import { isKeptMount } from '../../shared/model/volume/kept-mounts.ts';
 import { volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
 import { isSharedMount } from '../../shared/model/volume/shared-mounts.ts';
 import { sharingOf } from '../model/volumes/claims.ts';
@@ -52,6 +53,10 @@ export function startFirstOverlaps(view: View, spec: ServiceSpec, before = spec)
 
 function overlapsOf(view: View, order: UpdateOrder, next: Writer, old: Writer): Overlap[] {
   const written = writesOfTask(old);
+  // The next task of the slot gets a kept volume even if its spec does not show that yet, and the volume has one writer.
+  const kept = written.filter(({ mount }) => isKeptMount(mount));
+  if (kept.length > 0)
+    return kept.map((write) => ({ write, allowsTwoWriters: false, permission: undefined }));
   const writes = written.length === 0 ? [] : writesOfTask(next);
   const files = databaseFilesOf(next.spec?.container, writes).map(({ write }) => write);
   const isOtherRun = next.jobIteration !== old.jobIteration;

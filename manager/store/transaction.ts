@@ -12,6 +12,7 @@ import type {
   StoreTransaction,
 } from '../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../shared/model/equal.ts';
+import { taskSpecOf } from '../../shared/model/volume/kept-mounts.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { withRecord } from './scale-log.ts';
 import { type AnyObject, isTableName, uniqueName } from './tables.ts';
@@ -305,7 +306,7 @@ export function shareContent<T extends AnyObject>(stored: T, decoded: T): T {
 /** Reuses a service's id, name, spec and labels in its task, so that 100 replicas share one spec. */
 export function shareWithService(task: Task, service: Service | undefined): Task {
   if (service === undefined) return task;
-  const candidates = [service.spec?.task, service.previousSpec?.task];
+  const candidates = [taskSpecOf(service), service.previousSpec?.task];
   const spec = candidates.find((candidate) => candidate && sameValue(candidate, task.spec));
   const labels = service.spec?.labels;
   const sameLabels = labels !== undefined && sameValue(labels, task.serviceLabels);

@@ -743,7 +743,8 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     objects: ['volume'],
     setBy: 'Shoal',
     format: 'Empty',
-    description: 'Marks a volume that was created without a name.',
+    description:
+      'Marks a volume that was created without a name, even if it has since been named after a slot.',
   },
 
   [names.MIGRATE_SOURCE_LABEL]: {

@@ -253,6 +253,51 @@ test.serial("an image's volume keeps its data, and an unwritten bind is no data"
   });
 });
 
+test.serial('replicas keep what they have written to a VOLUME, with either client', async (t) => {
+  const manager = cluster.host(1);
+  await cluster.ok(manager, 'create --name plain', IMAGE);
+  await cluster.ok(manager, 'commit --change', 'VOLUME /data /tmp', 'plain', 'uploading:1');
+  const inReplicas = async (service: string, script: string) => {
+    const tasks = await cluster.running(manager, service, 2);
+    const sorted = tasks.toSorted((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0));
+    const results = sorted.map((task) => cluster.execIn(task, 'sh -c', script, `${task.Slot}`));
+    return (await Promise.all(results)).map(({ stdout }) => stdout.trim());
+  };
+  const keptVolumes = async (service: string) => {
+    const listed = await cluster.shoal(manager, 'volume', 'ls', '--format', 'json');
+    return (JSON.parse(listed) as VolumeRowJson[])
+      .filter(({ Name, Copy }) => Name.startsWith(`${service}_anon-`) && Copy === 'current')
+      .map(({ Name }) => Name);
+  };
+  const upload = async (service: string) => {
+    await inReplicas(service, 'echo $0 >/data/photo; echo $0 >/tmp/photo');
+    await until(
+      'both volumes to be recorded',
+      async () => (await keptVolumes(service)).length === 2,
+    );
+  };
+  const photos = (service: string) => inReplicas(service, 'cat /data/photo /tmp/photo');
+
+  const options = '-d --no-resolve-image --replicas 2 --stop-signal KILL --update-monitor 100ms';
+  await cluster.ok(manager, `service create --name bare ${options} --entrypoint serve uploading:1`);
+  const web = { image: 'uploading:1', entrypoint: ['serve'], deploy: { replicas: 2 } };
+  compose('album', { web });
+  t.notRegex(await stack('deploy', 'album'), /starts empty/);
+  await Promise.all(['bare', 'album_web'].map(upload));
+  t.regex(await stack('diff', 'album'), /^No changes\.$/m);
+
+  compose('album', { web: { ...web, environment: { VERSION: '2' } } });
+  const update = 'service update -q --no-resolve-image --force --update-order start-first bare';
+  await Promise.all([stack('deploy', 'album'), cluster.ok(manager, update)]);
+  for (const service of ['bare', 'album_web']) t.deepEqual(await photos(service), ['1', '2']);
+
+  compose('album', { site: web });
+  await t.throwsAsync(stack('deploy', 'album', '--prune'), { message: /--keep-data/ });
+  await stack('deploy', 'album', '--prune', '--keep-data', '--allow-downtime');
+  t.deepEqual(await photos('album_site'), ['1', '2']);
+  await cluster.ok(manager, 'service rm bare album_site');
+});
+
 test.serial('a bind source on a hung file system affects only its own containers', async (t) => {
   const [manager, host] = [cluster.host(1), cluster.host(3)];
   const hung = join(projects, 'hung');

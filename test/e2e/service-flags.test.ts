@@ -188,12 +188,18 @@ test.serial(
     });
     const count = async (name: RegExp) =>
       (await cluster.ok(host, 'volume ls -q')).match(name)?.length ?? 0;
-    // The volume to which the task has written gets the name of its slot.
-    await until('two anonymous volumes', async () => (await count(/\w{64}|valued_anon-/g)) === 2);
+    await until(
+      'the written VOLUME to get the name of its slot',
+      async () => (await count(/valued_anon-.*-declared-/g)) === 1,
+    );
+    t.is(await count(/\w{64}/g), 1);
     await cluster.ok(host, 'service rm valued');
     await until(
       'unwritten anonymous volumes to be deleted with their task',
       async () => (await count(/\w{64}/g)) === 0,
+    );
+    await until('a prune to delete the written one', async () =>
+      /valued_anon-/.test(await cluster.ok(host, 'volume prune -f')),
     );
   },
 );

@@ -32,15 +32,6 @@ const REPLACED = 'if (next !== undefined && takesPath(now, next, update)) {';
 /** One bug for each example of a destructive or a surprising change. */
 export const MUTANTS: readonly Mutant[] = [
   {
-    name: 'allows the deletion of written data',
-    seed: 114_107,
-    violation: /was deleted without the flag/,
-    edits: [
-      inPlan('data.ts', 'if (anonymous.includes(path) && !hasSeveralTasks(before))', 'if (false)'),
-      UNCHECKED,
-    ],
-  },
-  {
     name: 'lets an empty volume take the path of data',
     seed: 2,
     violation: /gave way to .* without the flag/,

@@ -2,7 +2,7 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 
 import { get } from 'node:http';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { Host } from '../e2e/support/cluster.ts';
 import { until } from '../support/until.ts';
 import type { Author } from './author.ts';
@@ -68,12 +68,28 @@ export class Observer {
   }
 
   /** Has a container append a row to one of its mounts, and waits until the container has recorded the write. */
-  async write({ id }: Container, { path }: DataMount, row: string): Promise<void> {
+  async write({ id }: Container, { path, volume }: DataMount, row: string): Promise<void> {
     const root = `${this.#running.get(id)?.proc}/root`;
     // Opening a FIFO for both directions does not block.
     appendFileSync(`${root}/requests`, `${path} ${row}\n`, { flag: 'r+' });
     const isRecorded = async () => linesOf(`${root}/journal`).includes(row);
     await until(`${row} to be recorded`, isRecorded, SETTLE_MS);
+    if (/^[0-9a-f]{64}$/.test(volume)) await this.#awaitName(id, path);
+  }
+
+  /** Waits until a written anonymous volume has the name of its slot, and the managers have recorded that. */
+  async #awaitName(id: string, path: string): Promise<void> {
+    const running = this.#running.get(id);
+    const host = this.#hosts.cluster.hosts.find(({ name }) => name === running?.host);
+    if (running === undefined || host === undefined) return;
+    const taskPath = `/tasks/${running.Config.Labels['com.docker.swarm.task.id']}`;
+    const isNamed = async () => {
+      const { Spec } = await this.#hosts.request<TaskJson>(this.#hosts.manager, 'GET', taskPath);
+      return Spec.ContainerSpec?.Mounts?.some(({ Source, Target }) => Source && Target === path);
+    };
+    await until(`the volume at ${path} to be kept`, isNamed, SETTLE_MS);
+    const { Mounts } = await this.#hosts.request<Inspected>(host, 'GET', `/containers/${id}/json`);
+    this.#running.set(id, { ...running, Mounts });
   }
 
   /** Asks the program in each container of the last snapshot what it runs with. */

@@ -39,7 +39,6 @@ function rulesOf(output: string, success: Partial<Success>): Rule[] {
     after: stackOf([DB]),
     files: [],
     keptRows: new Set(['row1', 'row2']),
-    temporary: new Set(),
     revoked: new Set(['value-1']),
     foreignValues: new Set(),
     recreated: new Set(['db4']),
@@ -103,17 +102,14 @@ test('the oracle requires the name of a volume that is scaled away', (t) => {
   ]);
 });
 
-test('the oracle accepts the loss of an unnamed volume only if it was declared temporary', (t) => {
+test('the oracle rejects the loss of an unnamed volume', (t) => {
   const unnamed = { ...DATA, volume: 'a'.repeat(64) };
   const success = {
     before: stackOf([{ ...DB, mounts: [unnamed] }]),
     after: withDb({ mounts: [{ ...EMPTY, volume: 'b'.repeat(64) }] }),
     keptRows: new Set<string>(),
   };
-  const declared = { ...success, temporary: new Set([DATA.path]) };
   t.deepEqual(rulesOf('', success), ['data-deleted']);
-  t.deepEqual(rulesOf('', declared), []);
-  t.deepEqual(rulesOf('', { ...declared, after: withDb({ mounts: [EMPTY] }) }), ['data-deleted']);
 });
 
 test('the oracle requires a visible reason for a replacement that Compose would not perform', (t) => {

@@ -36,8 +36,6 @@ export type Success = Readonly<{
   files: readonly string[];
   /** The rows that are still on a host's disk in the directories of `before`. */
   keptRows: ReadonlySet<string>;
-  /** The paths that earlier commands have declared temporary. See `temporaryPaths`. */
-  temporary: ReadonlySet<string>;
   /** The contents that `secret rotate` has replaced. */
   revoked: ReadonlySet<string>;
   /** The values of the variables that someone else has set. */
@@ -93,15 +91,6 @@ function namesOf({ volume }: DataMount, stack: string): string[] {
 
 const isUnnamed = ({ volume }: DataMount) => /^[0-9a-f]{64}$/.test(volume);
 
-/**
- * Reports whether a user who was told that a path is temporary expects this loss. If a single task gets a named volume
- * there, the user asks for the data to be kept.
- */
-function isExpectedLoss(mount: DataMount, { old, now }: Change, { temporary }: Success): boolean {
-  const isKeptNow = mountsOf(now).some((each) => each.path === mount.path && !isUnnamed(each));
-  return isUnnamed(mount) && temporary.has(mount.path) && !(old.length === 1 && isKeptNow);
-}
-
 const checkData: Check = function* (change, success, plan) {
   const { service, old, now } = change;
   const { stack, before, after, keptRows, allowsDestructive } = success;
@@ -110,14 +99,11 @@ const checkData: Check = function* (change, success, plan) {
   const successors = after.containers.filter((each) => !existed.has(each.service));
   for (const { slot, mounts } of old) {
     for (const mount of mounts.filter(({ isWritable }) => isWritable)) {
-      // A temporary volume at the path is like no mount, if the data of the named one is kept.
-      const isTemporary = (each: DataMount) =>
-        !isUnnamed(mount) && isUnnamed(each) && success.temporary.has(each.path);
-      const atPath = mountsOf(now).filter((each) => each.path === mount.path && !isTemporary(each));
+      const atPath = mountsOf(now).filter((each) => each.path === mount.path);
       const visible = rowsIn(atPath);
       const lost = mount.rows.filter((row) => !visible.has(row));
       const areIn = (rows: ReadonlySet<string>) => lost.every((row) => rows.has(row));
-      if (lost.length === 0 || isExpectedLoss(mount, change, success)) continue;
+      if (lost.length === 0) continue;
       const data = `${lost.join(', ')} of ${service} in ${mount.volume} at ${mount.path}`;
       const isScaledAway = now.length < old.length && !now.some((each) => each.slot === slot);
       // An unnamed volume stays on disk only until its task leaves the history.

@@ -91,14 +91,6 @@ export function remediesIn(output: string, insists: boolean): Remedies {
   };
 }
 
-/** Returns the paths that a command has declared temporary, such as the anonymous volumes of several replicas. */
-export function temporaryPaths(output: string): readonly string[] {
-  return output
-    .split('\n')
-    .filter((line) => line.includes('starts empty in every new task'))
-    .flatMap((line) => line.match(/\/data\d+/g) ?? []);
-}
-
 /** Returns the binds to whose volumes a command copies the data of another mount. */
 export function carriedBinds(output: string): readonly string[] {
   return output

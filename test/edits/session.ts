@@ -21,7 +21,6 @@ import {
   OVERWRITE,
   type Remedies,
   remediesIn,
-  temporaryPaths,
 } from './output.ts';
 import { filesOf, HANG_VARIABLE, OVERRIDE_FILE, SEED_FILE } from './project.ts';
 import { checkServed } from './served.ts';
@@ -85,7 +84,6 @@ class Session {
   readonly #edits: string[] = [];
   readonly #events: string[] = [];
   readonly #transcript: string[] = [];
-  readonly #temporary = new Set<string>();
   readonly #revoked = new Set<string>();
   readonly #foreignValues = new Set<string>();
   /** The contents that `secret rotate` has stored and that the project's files may lack, by secret. */
@@ -444,7 +442,6 @@ class Session {
         ? ['compose.yaml', ...(project.hasOverrideFile ? [OVERRIDE_FILE] : [])]
         : [],
       keptRows: rowsOnDisk(before),
-      temporary: this.#temporary,
       revoked: this.#revoked,
       foreignValues: this.#foreignValues,
       recreated: new Set(
@@ -460,7 +457,6 @@ class Session {
       const carried = this.#carried;
       violations.push(...checkServed({ stack, project, args, output, builds, carried, reports }));
     }
-    for (const path of temporaryPaths(output)) this.#temporary.add(path);
     // A content that the user has knowingly brought back is the current one again.
     for (const content of after.containers.flatMap(({ secrets }) => Object.values(secrets)))
       this.#revoked.delete(content);

@@ -15,6 +15,8 @@ type Session = Pick<AgentSession, 'report' | 'describe' | 'confirmVolumes'>;
 
 type Deps = Readonly<{
   volumes: WriteTracker;
+  /** The anonymous volumes of tasks, which the report has only once they are written and kept for their slots. */
+  slots?: Readonly<{ keep(): Promise<void>; canKeep(container: Container): boolean }>;
   containers(): Promise<readonly Container[]>;
   container(id: string): Promise<Container | undefined>;
   /** Returns the node's description, which includes `fields`. */
@@ -90,7 +92,7 @@ export class VolumeReporter {
 
   /** Checks the unwritten volumes, and waits for a limited time until the managers have stored all writes. */
   async flush(): Promise<void> {
-    await this.#deps.volumes.settle(await this.#writers());
+    await this.#settle(await this.#writers());
     await this.#confirm();
   }
 
@@ -105,7 +107,7 @@ export class VolumeReporter {
   }
 
   async #reportShutdown(): Promise<void> {
-    const { volumes, description, isSystemShutdown, isAlive, openLastSession, clock } = this.#deps;
+    const { description, isSystemShutdown, isAlive, openLastSession, clock } = this.#deps;
     const writers = await this.#writers();
     if (writers.length === 0 || !(await isSystemShutdown())) return;
     const session = openLastSession(description());
@@ -122,7 +124,7 @@ export class VolumeReporter {
         await sleep(clock, EXIT_POLL_MS);
       for (const { config } of running())
         for (const { name } of writesOfContainer(config)) this.#unobserved.add(name);
-      await volumes.settle(writers);
+      await this.#settle(writers);
       this.#send(session);
       await this.#confirm();
     } finally {
@@ -131,12 +133,19 @@ export class VolumeReporter {
     }
   }
 
-  /** Returns the running containers that can write to a volume that is reported as unwritten. */
+  async #settle(writers: readonly Container[]): Promise<void> {
+    const { volumes, slots, clock } = this.#deps;
+    await Promise.all([volumes.settle(writers), slots && within(clock, CONFIRM_MS, slots.keep())]);
+  }
+
+  /** Returns the running containers that can write to a volume that the managers regard as unwritten. */
   async #writers(): Promise<Container[]> {
     const names = new Set(this.#current().unwritten.map(({ name }) => name));
     return (await this.#deps.containers()).filter(
-      ({ config, state }) =>
-        state.pid > 0 && writesOfContainer(config).some(({ name }) => names.has(name)),
+      (one) =>
+        one.state.pid > 0 &&
+        (writesOfContainer(one.config).some(({ name }) => names.has(name)) ||
+          this.#deps.slots?.canKeep(one)),
     );
   }
 

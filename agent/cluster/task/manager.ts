@@ -24,6 +24,7 @@ import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { type Assigned, AssignmentSet, viewUpdateOf } from './assignment-set.ts';
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
+import { keepableVolumes } from './kept-volumes.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
 import { type ContactFile, PartitionGuard } from './partition-guard.ts';
 import {
@@ -237,6 +238,17 @@ export class TaskManager {
     const runner = this.#runners.values().find((each) => each.containerId === containerId);
     runner?.expectRestart();
     return runner !== undefined;
+  }
+
+  /** Calls `TaskRunner.keepVolumes` for each task. */
+  async keepVolumes(): Promise<void> {
+    await Promise.all([...this.#runners.values()].map((runner) => runner.keepVolumes()));
+  }
+
+  /** Reports whether a container has an anonymous volume that its slot keeps once it is written. */
+  canKeepVolumes({ config }: Container): boolean {
+    const task = this.task(config.labels[TASK_ID_LABEL] ?? '');
+    return task !== undefined && keepableVolumes(task, config).length > 0;
   }
 
   setDataPathPort(port: number): void {

@@ -154,6 +154,11 @@ export class TaskRunner {
     this.#isRestart = true;
   }
 
+  /** Keeps the anonymous volumes to which the task's process has written so far. */
+  async keepVolumes(): Promise<void> {
+    if (WITH_PROCESS.includes(this.#state.phase)) await this.#container.keepVolumes();
+  }
+
   /** Stops the task and removes its container, because it is no longer assigned to this node. */
   remove(): void {
     this.#drain.cancel();
@@ -177,6 +182,9 @@ export class TaskRunner {
         state.phase === 'assigned'
           ? this.#inspect()
           : await this.#perform(state).catch(failedResult);
+      // The last writes are kept before the exit is reported, because the managers then start the next task.
+      const hasEnded = result.kind === 'exited' || result.kind === 'failed';
+      if (hasEnded && this.#process && this.#deps.slotVolumes) await this.#container.keepVolumes();
       this.#dispatch(result);
     }
   }
@@ -231,6 +239,7 @@ export class TaskRunner {
       }
       case 'running': {
         void container.updatePriority();
+        void container.keepVolumes();
         const result = await this.#monitor(state.pid);
         return result.kind === 'exited' ? { ...result, isRestart: this.#isRestart } : result;
       }

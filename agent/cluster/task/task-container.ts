@@ -33,6 +33,7 @@ import type {
   Runtime,
 } from '../../containers/runtime/types.ts';
 import type { ShippedFiles } from '../../containers/shipped/types.ts';
+import type { SlotVolume } from '../../containers/volume/types.ts';
 import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
 import type { Images, RegistryAuth } from '../../image/types.ts';
@@ -56,6 +57,7 @@ import {
 import { withContainerOptions } from './container-options.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
 import { canInitializeData, type IsEmpty, newDataPaths } from './import-watch.ts';
+import { keepableVolumes } from './kept-volumes.ts';
 import { type Note, Preparation } from './preparation.ts';
 import { priorityOf } from './priority.ts';
 import {
@@ -78,6 +80,10 @@ export type TaskContainerDeps = Readonly<{
   volumeCopies?: Readonly<{
     use(use: LocalVolumeUse, request: VolumeRequest): Promise<VolumeMount>;
     setAsideIfOutdated?(name: string): Promise<void>;
+  }>;
+  /** Keeps written anonymous volumes for their slot. If omitted, they are deleted with their task. */
+  slotVolumes?: Readonly<{
+    keep(containerId: string, select: (container: Container) => SlotVolume[]): Promise<void>;
   }>;
   /** If omitted, tasks cannot mount cluster volumes. */
   clusterVolumes?: Readonly<{
@@ -279,6 +285,14 @@ export class TaskContainer {
     }
   }
 
+  /** Gives the anonymous volumes that hold data the names of the task's slot. Never rejects. */
+  async keepVolumes(): Promise<void> {
+    if (this.#id === undefined) return;
+    await this.#deps.slotVolumes?.keep(this.#id, ({ config }) =>
+      keepableVolumes(this.#task(), config),
+    );
+  }
+
   /** Attaches the networks of an adopted container that was never started, and waits for its cluster volumes. */
   async reattach(): Promise<void> {
     const config = this.#adopted;
@@ -309,7 +323,7 @@ export class TaskContainer {
     }
   }
 
-  /** Removes the container and its anonymous volumes, retrying until that succeeds. */
+  /** Removes the container and the volumes that are still anonymous, retrying until that succeeds. */
   async remove(): Promise<void> {
     void this.#releaseStorage();
     const id = this.#id;

@@ -26,6 +26,8 @@ const MAX_COMPARED_MOUNTS = 8;
 const MAX_COMPARED_ENTRIES = 2_000;
 
 export type ContainerFilesOptions = Readonly<{
+  /** Reports whether a volume has only the files of its image. If omitted, every file counts as data. */
+  isUnwritten?: ((volume: string) => Promise<boolean>) | undefined;
   runtime: Pick<Runtime, 'get' | 'withRoot'>;
   tool: FileTool;
   layers: Pick<ContainerLayers, 'directories' | 'user'>;
@@ -50,11 +52,13 @@ export class ContainerFiles {
   readonly #runtime: ContainerFilesOptions['runtime'];
   readonly #tool: FileTool;
   readonly #layers: ContainerFilesOptions['layers'];
+  readonly #isUnwritten: ContainerFilesOptions['isUnwritten'];
 
-  constructor({ runtime, tool, layers }: ContainerFilesOptions) {
+  constructor({ runtime, tool, layers, isUnwritten }: ContainerFilesOptions) {
     this.#runtime = runtime;
     this.#tool = tool;
     this.#layers = layers;
+    this.#isUnwritten = isUnwritten;
   }
 
   async stat(id: string, path: string, signal: AbortSignal): Promise<PathStat> {
@@ -127,7 +131,7 @@ export class ContainerFiles {
     const limits = [String(MAX_SEARCHED_ENTRIES), SKIPPED_DIRECTORIES.join(':')];
     const args = ['written', ...limits, ...(await this.#layers.directories(id))];
     const output = await this.#search(args, signal);
-    const EmptyVolumes = await emptyVolumesOf(container, signal);
+    const EmptyVolumes = await emptyVolumesOf(container, signal, this.#isUnwritten);
     return {
       ...summarizeWritten(output, container.state.startedAtMs, readyAtMs),
       Volumes,

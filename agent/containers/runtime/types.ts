@@ -416,6 +416,7 @@ export type ContainerChange = Partial<
     | 'resolvConf'
     | 'linkEnv'
     | 'newDataPaths'
+    | 'mounts'
     | keyof ContainerPriority
   >
 >;

@@ -1,6 +1,8 @@
 // The storage on this host to which a container can write.
+
 import { databaseOf } from '../../../shared/model/service/database-of.ts';
 import { isDataMount } from '../../../shared/model/volume/classify.ts';
+import { isGeneratedName } from '../../../shared/model/volume/derived-volumes.ts';
 import type { Container, ContainerConfig } from '../runtime/types.ts';
 
 /** `name` is that of a local volume, or a host path. `directory` has the files on the host. */
@@ -23,8 +25,6 @@ export function writesOfContainer({ mounts }: ContainerConfig): StorageWrite[] {
     return type === 'bind' && !isData ? [] : { name, target, directory, isData };
   });
 }
-
-const isGeneratedName = (volume: string) => /^[0-9a-f]{64}$/.test(volume);
 
 export const isRunning = ({ state }: Container): boolean =>
   state.status === 'running' || state.status === 'paused';

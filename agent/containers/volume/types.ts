@@ -13,6 +13,23 @@ export type CopyMarks = Readonly<{
   wasMoved?: boolean | undefined;
 }>;
 
+/** The anonymous volume of a task from which the volume of a slot has come. */
+type VolumeOrigin = Readonly<{
+  formerName: string;
+  taskId: string;
+  /** The path in the task's container. */
+  target: string;
+  /** Whether it is for a `VOLUME` of the image that the task's spec does not list. */
+  isOfImage: boolean;
+}>;
+
+/** The name and the labels that an anonymous volume gets once it holds data. */
+export type SlotVolume = Readonly<{
+  name: string;
+  labels: Readonly<Record<string, string>>;
+  origin: VolumeOrigin;
+}>;
+
 /** A volume on this host. */
 export type Volume = CopyMarks &
   Readonly<{
@@ -26,6 +43,8 @@ export type Volume = CopyMarks &
     createdAtMs: number;
     /** Whether the volume was created without a name for one container, and is removed with that container. */
     anonymous: boolean;
+    /** Set if the volume was anonymous until its task wrote to it. */
+    origin?: VolumeOrigin | undefined;
     /** Whether the volume's plugin has the scope `global`, so that every host has the same volume. */
     isGlobal?: boolean | undefined;
     /** Set by `list` if the volume's metadata cannot be read. Only `name` is valid in that case. */

@@ -8,7 +8,6 @@ import {
 } from '../../../shared/project/compose/meaning.ts';
 import { meaningDifference } from '../../../shared/project/compose/meaning-difference.ts';
 import type { Stack } from '../../../shared/project/compose/stack.ts';
-import { imageVolumePaths } from '../../../shared/project/resolve/image-volumes.ts';
 
 /** A service that keeps an older meaning, with the changes that `--accept-changes` would apply. */
 export type HeldChange = Readonly<{ service: string; changes: readonly string[] }>;
@@ -93,13 +92,7 @@ async function leavingSwarm(
 function changesTo(newer: Stack, spec: ServiceSpecJson, stack: string): readonly string[] {
   const other = newer.services.find(({ Name }) => Name === spec.Name);
   if (other === undefined) return ['is no longer part of the project'];
-  const losses = imageVolumePaths(other)
-    .filter((path) => !imageVolumePaths(spec).includes(path))
-    .map(
-      (path) =>
-        `the current data in the VOLUME ${path} is deleted with its task: save it first with "shoal cp"`,
-    );
-  return [...meaningDifference(spec, other, stack), ...losses];
+  return meaningDifference(spec, other, stack);
 }
 
 /** Returns a warning with one line for each change, which names all services that the change applies to. */

@@ -5,6 +5,7 @@ import {
   type MountFields,
   storageOf,
 } from '../../../shared/model/volume/classify.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -33,8 +34,8 @@ export function holdServicesWithData(view: ReadView): StoreAction[] {
     );
 }
 
-function mountsOf({ spec }: Service): readonly MountFields[] {
-  return spec?.task?.container?.mounts ?? [];
+function mountsOf(service: Service): readonly MountFields[] {
+  return taskSpecOf(service)?.container?.mounts ?? [];
 }
 
 function keyOf({ type, source }: MountFields): string {

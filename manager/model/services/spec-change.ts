@@ -10,6 +10,7 @@ import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-r
 import { hasHostAddress } from '../../../shared/model/network/port-address.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { withKeptMounts } from '../../../shared/model/volume/kept-mounts.ts';
 
 /**
  * Reports whether tasks of the two specs are interchangeable. Registry credentials are ignored, because they only
@@ -47,12 +48,10 @@ export function isUpToDate(task: Task, service: Service): boolean {
   if (task.jobIteration !== undefined) return false; // The task belongs to an earlier run of the job.
   if (taskPortsKey(task.ports) !== taskPortsKey(service.spec?.endpoint?.ports ?? [])) return false;
   if (predatesRoutes(task, service)) return false;
-  const wanted = service.spec?.task;
+  const wanted = withKeptMounts(service.spec?.task, service.keptMounts?.mounts);
+  const spec = withKeptMounts(task.spec, service.keptMounts?.mounts);
   // A task inherits the cluster's default log driver if its service specifies none, so ignore the driver in that case.
-  const own =
-    task.spec && wanted?.logDriver === undefined
-      ? { ...task.spec, logDriver: undefined }
-      : task.spec;
+  const own = spec && wanted?.logDriver === undefined ? { ...spec, logDriver: undefined } : spec;
   return sameTaskSpec(withoutConstraints(own), withoutConstraints(wanted));
 }
 

@@ -9,6 +9,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import type { Control } from '../../api/control/control.ts';
@@ -159,7 +160,8 @@ export class CarryDriver implements StoredDriver {
 /** Throws if the service has used other data since the release was planned, so that the copy is outdated. */
 function checkSites(view: ReadView, { carries, services }: Release, carry: DataCarry): void {
   const { service: name = '', source, slot = 1 } = carry.from ?? {};
-  const service = view.byName('service', name);
+  const stored = view.byName('service', name);
+  const service = stored?.spec && { ...stored, spec: { ...stored.spec, task: taskSpecOf(stored) } };
   const isApplied = services.some((one) => one.name === name && one.applied > 0);
   if (service?.spec && !isApplied && storageAt(service.spec, carry.path, slot).name !== source)
     throw new CarryError(carry, `another command has changed the mounts of ${name}: try again`);

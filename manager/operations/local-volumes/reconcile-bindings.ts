@@ -1,4 +1,5 @@
 // Changes the bindings of a service that no assignment changes.
+
 import {
   CopyStart,
   type Service,
@@ -9,6 +10,7 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { hasCacheVolumes } from '../../../shared/model/volume/classify.ts';
 import { isOnFileServer } from '../../../shared/model/volume/file-servers.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { bindOn, rebind } from '../../model/volumes/locations/assignment.ts';
 import { copyOf, nameOf } from '../../model/volumes/locations/bindings.ts';
@@ -89,7 +91,7 @@ function freeRemovedSlots(
     const copy = draft.get(id);
     if (copy === undefined) continue;
     const isShared = (slot: number) =>
-      slotData(service, service.spec?.task, slot).some(
+      slotData(service, taskSpecOf(service), slot).some(
         (one) => one.name === copy.volume && !one.isOfSlot,
       );
     const kept = copy.bindings.filter(

@@ -1,5 +1,6 @@
 import {
   CopyStart,
+  type Node,
   type Service,
   type Task,
   TaskState,
@@ -9,6 +10,7 @@ import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { leftCopiesAmong } from '../../../shared/model/volume/copy-records.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import {
   type LeaderDeps,
   type LoopBody,
@@ -23,6 +25,7 @@ import { hasDataMounts } from '../../model/volumes/locations/slot-volumes.ts';
 import { hasStarted, isActive } from '../../model/volumes/locations/volume-set.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
+import { recordKeptVolumes, servicesWithNewVolumes } from './kept-volumes.ts';
 import { reconcileBindings } from './reconcile-bindings.ts';
 
 const ROUND_SERVICES = 100;
@@ -47,8 +50,9 @@ class Recorder implements LoopBody {
   }
 
   start(): void {
-    for (const { id, spec } of this.#view.all('service'))
-      if (hasDataMounts(spec?.task)) this.#dirty.add(id);
+    for (const service of this.#view.all('service'))
+      if (hasDataMounts(taskSpecOf(service))) this.#dirty.add(service.id);
+    for (const node of this.#view.all('node')) this.#trackNewVolumes(node);
   }
 
   onCommit({ changes }: ChangeBatch): boolean {
@@ -90,7 +94,7 @@ class Recorder implements LoopBody {
       if (isDecided && isChanged && hasDataMounts(task.spec)) this.#dirty.add(task.serviceId);
     } else if (change.table === 'service') {
       const { object, previous } = change;
-      if (object.spec !== previous?.spec && hasDataMounts(object.spec?.task))
+      if (object.spec !== previous?.spec && hasDataMounts(taskSpecOf(object)))
         this.#dirty.add(object.id);
     } else if (change.table === 'location') {
       const { object, previous } = change;
@@ -101,7 +105,12 @@ class Recorder implements LoopBody {
       if (current && !(object.move && previous?.move)) this.#trackUsers(current);
     } else if (change.table === 'node' && hasOtherWrites(change.object, change.previous)) {
       for (const copy of view.byKey('location', 'node', change.object.id)) this.#trackUsers(copy);
+      this.#trackNewVolumes(change.object);
     }
+  }
+
+  #trackNewVolumes(node: Node): void {
+    for (const id of servicesWithNewVolumes(this.#view, node)) this.#dirty.add(id);
   }
 
   #trackUsers(copy: VolumeLocation): void {
@@ -113,6 +122,13 @@ class Recorder implements LoopBody {
 function changesOf(view: ReadView, service: Service): { names: string[]; actions: StoreAction[] } {
   const draft = new CopyDraft(view);
   const tasks = [...view.tasksOfService(service.id)];
+  // These writes change the records, so the service is checked again afterwards.
+  const kept = recordKeptVolumes(view, draft, service, tasks);
+  if (kept.length > 0)
+    return {
+      names: draft.written.map(({ volume }) => volume),
+      actions: [...draft.actions, ...kept],
+    };
   reconcileBindings(view, draft, service, tasks);
   const started = tasks.filter(hasStarted);
   for (const copy of started.flatMap((task) => copiesOfTask(draft, task)))

@@ -17,6 +17,8 @@ import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isHostPath, isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { hasCacheVolumes } from '../../../shared/model/volume/classify.ts';
+import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { absolutePath } from '../../../shared/project/compose/paths.ts';
 import { isWholeVolume } from '../../../shared/project/plan/carries.ts';
 import type { Facts } from '../../../shared/project/plan/facts.ts';
@@ -49,6 +51,7 @@ import {
 } from './carry-sites.ts';
 import { subjectOfSpec } from './changes.ts';
 import { historyOf, specsOf } from './history.ts';
+import { withMountsOfTasks } from './kept-mounts.ts';
 import { type Entry, type Refusal, refusalOf } from './plan.ts';
 import { keptDataFindings } from './plan-facts.ts';
 import { usableNodes } from './rollback-checks.ts';
@@ -150,10 +153,11 @@ export function occupiedText(
  */
 export function planCarries(
   store: ReadView,
-  entries: readonly Entry[],
+  planned: readonly Entry[],
   replacements: readonly Replacement[],
   rules: CarryRules,
 ): Carried {
+  const entries = withMountsOfTasks(planned, replacements);
   const carries: DataCarry[] = [];
   const refusals: Refusal[] = [];
   const keyOf = ({ service, former, path }: Replacement) => JSON.stringify([service, former, path]);
@@ -190,7 +194,7 @@ export function planCarries(
   }
   const writers = new Set(carries.flatMap((one) => one.writers));
   return {
-    entries: entries.map((one) => (writers.has(one.name) ? { ...one, isDeferred: false } : one)),
+    entries: planned.map((one) => (writers.has(one.name) ? { ...one, isDeferred: false } : one)),
     carries,
     refusals,
   };
@@ -218,7 +222,7 @@ export function reversedReplacements(view: ReadView, failed: Release): Replaceme
     if (phase !== CarryPhase.DONE || !from?.source || !to || !service) return [];
     const task = lastStarted(view, service.id, to.slot, nodeId);
     // Unless steps are outstanding, a task with the new spec can start before the undo has replaced it.
-    const usesTarget = [task?.spec, service.preStart ? undefined : service.spec?.task].some(
+    const usesTarget = [task?.spec, service.preStart ? undefined : taskSpecOf(service)].some(
       (one) =>
         service.spec &&
         one &&
@@ -276,10 +280,16 @@ function carriesOf(
   const count = Math.max(1, slotCount(after) ?? 1);
   const differs = (spec: ServiceSpec, slot: number) =>
     storageAt(spec, path, slot).name !== storageAt(spec, path, 1).name;
+  // A slot that has not written to its anonymous volume has none to copy.
+  const isKept = live.keptMounts?.mounts.some(({ target }) => target === path) ?? false;
+  const exists = ({ source }: Site) =>
+    !isKept ||
+    !isAnonymousVolumeName(source) ||
+    view.byKey('location', 'volume', source).length > 0;
   // The volumes of removed slots stay as they are, unless each slot has its own target.
-  const sites = sitesOf(view, live, path, count).filter(
-    ({ slot }) => slot <= count || !differs(before, slot) || differs(after, slot),
-  );
+  const sites = sitesOf(view, live, path, count)
+    .filter(exists)
+    .filter(({ slot }) => slot <= count || !differs(before, slot) || differs(after, slot));
   if (sites.length === 0)
     return `no task shows which node has it. Start ${former.name} with its current mounts first, or add --allow-destructive instead of --keep-data`;
   const retired = retiredMounts(view, before).find(({ copy }) =>

@@ -17,6 +17,7 @@ import { dataRefusals, entriesOf } from './deployment.ts';
 import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
 import { protectsGroups } from './group-renames.ts';
 import { historyOf } from './history.ts';
+import { withMountsOfTasks } from './kept-mounts.ts';
 import { movedPortRefusals } from './moved-ports.ts';
 import { type Entry, refusalText } from './plan.ts';
 import {
@@ -70,8 +71,10 @@ export async function checkDeployment(
   const readable = readableEntries(caller, entries);
   // A caller who cannot make a change learns nothing about the sources that it would mount.
   const known = new Set(
-    readable
-      .flatMap((one) => [one.live?.spec, allowed.includes(one) ? one.spec : undefined])
+    withMountsOfTasks(
+      readable.map((one) => (allowed.includes(one) ? one : { ...one, spec: undefined })),
+    )
+      .flatMap((one) => [one.live?.spec, one.spec])
       .flatMap((spec) => (spec ? localSources(spec) : [])),
   );
   const leftOver = leftOverAmong(readable, watched);

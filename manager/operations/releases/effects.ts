@@ -3,7 +3,12 @@
 
 import type { ReleaseState } from '../../../shared/docker/api/release.ts';
 import { isShoalError, type ShoalError } from '../../../shared/errors.ts';
-import type { Release, ReleaseService, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  Release,
+  ReleaseService,
+  Service,
+  ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import type { AuditTrail } from '../../api/audit/audit-log.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
@@ -17,6 +22,7 @@ import type { Visited } from './address-results.ts';
 import { applyChange, callerOfAuthor, draftOf } from './changes.ts';
 import { declaredSpec, specOf, storedReleases } from './history.ts';
 import { incompleteDataWarnings } from './initializing.ts';
+import { withInheritedMounts } from './kept-mounts.ts';
 import { leftPathActions } from './left-copies.ts';
 import { mergedSpec } from './merge.ts';
 import { keepsSteps } from './pending-steps.ts';
@@ -59,8 +65,7 @@ export async function applyEntry(
   }
   const applied = release.services.filter((one) => one.applied > 0).length + 1;
   const recorder = new Recorder(store, deps.random, release.stack);
-  const removed =
-    entry.action === 'remove' && removedSpecIds(store, recorder, entry, declaredSpec(before));
+  const removed = entry.action === 'remove' && removedFields(store, recorder, entry, before);
   const services = release.services.map((one) =>
     one.name === entry.name ? { ...one, ...removed, serviceId, applied } : one,
   );
@@ -69,7 +74,8 @@ export async function applyEntry(
     ...incompleteDataWarnings(store, before, draft.store.get('service', serviceId)),
   ];
   const progress = updateAction('release', { ...release, services, warnings });
-  const actions = withMigrationMarks(store, { ...release, services }, draft.actions);
+  const changes = withInheritedMounts(store, release, entry, draft.actions);
+  const actions = withMigrationMarks(store, { ...release, services }, changes);
   const identities = identityActions(store, release, entry, deps.clock.now());
   const next = draft.store.get('service', serviceId)?.spec;
   const choice = { copyId: release.id, nowMs: deps.clock.now() };
@@ -133,7 +139,7 @@ export async function stopEntry(
     if (isShoalError(error)) return error;
     throw error;
   }
-  Object.assign(recreation, removedSpecIds(store, recorder, entry, live));
+  Object.assign(recreation, removedFields(store, recorder, entry, before));
   const progress = updateAction('release', {
     ...release,
     services: release.services.map((one) => (one.name === name ? recreation : one)),
@@ -152,14 +158,16 @@ export async function stopEntry(
 }
 
 /** Records the last spec of a service that is being removed, so that an undo keeps the changes that others have made. */
-function removedSpecIds(
+function removedFields(
   view: ReadView,
   recorder: Recorder,
   { baseSpecId, undoSpecId }: ReleaseService,
-  live: ServiceSpec | undefined,
-): Pick<ReleaseService, 'baseSpecId' | 'undoSpecId'> {
+  service: Service | undefined,
+): Pick<ReleaseService, 'baseSpecId' | 'undoSpecId' | 'keptMounts'> {
+  const live = declaredSpec(service);
   const [base, undo] = [specOf(view, baseSpecId), specOf(view, undoSpecId)];
   return {
+    ...(service?.keptMounts && { keptMounts: service.keptMounts }),
     baseSpecId: recorder.idOf(live ?? base),
     undoSpecId: recorder.idOf(live && base && undo && mergedSpec(live, base, undo, 'live')),
   };

@@ -30,6 +30,7 @@ import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { countedSpec } from '../../api/control/services/scaled-replicas.ts';
 import type { ReadView } from '../../store/types.ts';
 import { subjectOfSpec } from './changes.ts';
+import { keptVolumesOf, withMountsOfTasks } from './kept-mounts.ts';
 import { serviceCopies } from './left-copies.ts';
 import type { Entry } from './plan.ts';
 import { versionsOf } from './restored-spec.ts';
@@ -50,13 +51,18 @@ export function destructiveFindings(
     rotatedSecrets: rotatedAmong(view, entries),
     deniedSources: deniedAmong(view, caller, entries),
     volumeCopies: copiesOf(view, entries, storage),
+    keptVolumes: keptVolumesOf(entries),
   };
   return refusedFindings(planChanges(transitionOf(entries), facts), facts, allowsEmpty);
 }
 
 /** Returns the plan of a release with `keepData`. */
 export function keptDataFindings(entries: readonly Entry[], facts: Facts): Finding[] {
-  return planChanges(transitionOf(entries), { ...facts, keepsData: true });
+  return planChanges(transitionOf(entries), {
+    ...facts,
+    keptVolumes: keptVolumesOf(entries),
+    keepsData: true,
+  });
 }
 
 /** Returns the facts that only the client of a deployment knows. */
@@ -83,10 +89,13 @@ export function leftOverAmong(entries: readonly Entry[], watched: readonly strin
  * because its data can exist although no node has the volume.
  */
 export function sourcesInQuestion(entries: readonly Entry[], facts: Facts = {}): string[] {
-  const specs = entries.flatMap(({ live, spec }) => [live?.spec ?? [], spec ?? []].flat());
+  const specs = withMountsOfTasks(entries).flatMap(({ live, spec }) =>
+    [live?.spec ?? [], spec ?? []].flat(),
+  );
   const local = new Set(specs.flatMap(localSources));
   if (local.size === 0) return [];
-  return storageInQuestion(transitionOf(entries), facts).filter((name) => local.has(name));
+  const known = { ...facts, keptVolumes: keptVolumesOf(entries) };
+  return storageInQuestion(transitionOf(entries), known).filter((name) => local.has(name));
 }
 
 /** Returns the entries of the services that the caller is allowed to read. */
@@ -114,6 +123,7 @@ export function factsFor(
     formerVolumes: [],
     deniedSources: deniedAmong(view, caller, entries),
     volumeCopies: copiesOf(view, entries, storage),
+    keptVolumes: keptVolumesOf(entries),
     keptCounts: entries.flatMap((entry) => (keepsCount(entry, isRollback) ? entry.name : [])),
   };
 }

@@ -14,7 +14,11 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
-import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import {
+  isAnonymousVolumeName,
+  isBindVolumeName,
+} from '../../../shared/model/volume/derived-volumes.ts';
+import { keptMountsOf, withKeptMounts } from '../../../shared/model/volume/kept-mounts.ts';
 import type { Facts } from '../../../shared/project/plan/facts.ts';
 import { retiredText } from '../../../shared/reasons/text.ts';
 import { CONTENT_PATH } from '../../../shared/shipped/archive.ts';
@@ -109,8 +113,14 @@ export function withCarriedMounts(
 ): ServiceSpec | undefined {
   const { task } = previous ?? {};
   if (!previous || !current || !task?.container) return previous;
+  // The spec does not show an anonymous volume, even if its slot has kept it.
+  const isOwnAnonymous = ({ source, service }: DataPlace) =>
+    service === current.name && (source === '' || isAnonymousVolumeName(source));
   const targets = takenBy(release, current.name)
-    .filter(({ from }) => (from?.source ? touches(previous, from) : from?.service === current.name))
+    .filter(
+      ({ from }) =>
+        from && ((from.source !== '' && touches(previous, from)) || isOwnAnonymous(from)),
+    )
     .map(({ to }) => to?.source ?? '');
   const isTaken = (mount: Mount) => {
     const container = task.container && { ...task.container, mounts: [mount] };
@@ -198,9 +208,16 @@ export function retiredRefusals(...facts: Parameters<typeof retiredReturns>): Re
 }
 
 /** Returns the retired copies to which a service returns on purpose, because the plan or a flag has allowed that. */
-function chosenOriginals(view: ReadView, release: Release, { specId, baseSpecId }: ReleaseService) {
+function chosenOriginals(
+  view: ReadView,
+  release: Release,
+  { specId, baseSpecId, serviceId }: ReleaseService,
+) {
   if (!release.isReviewed && kindOf(release) !== 'undo') return [];
-  return retiredMounts(view, specOf(view, specId)).filter(
+  const [spec, service] = [specOf(view, specId), view.get('service', serviceId)];
+  const next =
+    spec && service ? { ...spec, task: withKeptMounts(spec.task, keptMountsOf(service)) } : spec;
+  return retiredMounts(view, next).filter(
     ({ copy, identity: { name } }) =>
       (release.isReviewed && !touches(specOf(view, baseSpecId), copy)) ||
       release.services.some(

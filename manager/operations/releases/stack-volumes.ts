@@ -1,10 +1,12 @@
 // Decides which volumes are a stack's own data. The list, the deletion and the expiry of a stack all use this rule.
+
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can, denialReason } from '../../../shared/access/can.ts';
 import { isExisting } from '../../../shared/csi/existing-volume.ts';
 import type { Mount, Service, Volume } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { clusterMounts, sourceOfGroup } from '../../../shared/model/volume/cluster-mounts.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { mountsVolume } from '../../../shared/model/volume/service-volumes.ts';
 import { isSharedMount } from '../../../shared/model/volume/shared-mounts.ts';
 import { isVolumeName } from '../../../shared/model/volume/volume-name.ts';
@@ -113,7 +115,7 @@ function candidateOf(
   const sources = [name, ...(cluster?.spec?.group ? [sourceOfGroup(cluster.spec.group)] : [])];
   const nodes = [undefined, ...copies.map(({ nodeId }) => view.get('node', nodeId))];
   const uses = [...view.all('service')].flatMap((service) =>
-    (service.spec?.task?.container?.mounts ?? [])
+    (taskSpecOf(service)?.container?.mounts ?? [])
       .filter(
         (mount) =>
           sources.includes(mount.source) ||

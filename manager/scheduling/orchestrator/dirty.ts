@@ -1,4 +1,5 @@
 import type { Node, Service, Task, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { withKeptMounts } from '../../../shared/model/volume/kept-mounts.ts';
 import { meets } from '../../model/nodes/node-state.ts';
 import { predatesRoutes, sameTaskSpec, taskPortsKey } from '../../model/services/spec-change.ts';
 
@@ -36,7 +37,7 @@ export class DirtyCheck {
     if (spec === undefined || wanted === undefined) return spec === wanted ? 'none' : 'other';
     const known = this.#differences.get(spec);
     if (known !== undefined) return known;
-    const difference = compare(spec, wanted);
+    const difference = compare(this.#service, spec, wanted);
     this.#differences.set(spec, difference);
     return difference;
   }
@@ -52,12 +53,19 @@ export function outdatedSpecOf(
 ): TaskSpec | undefined {
   if (specVersion === service.specVersion) return spec;
   const previous = service.previousSpec?.task;
-  if (spec === undefined || previous === undefined || compare(spec, previous) !== 'constraints')
+  if (
+    spec === undefined ||
+    previous === undefined ||
+    compare(service, spec, previous) !== 'constraints'
+  )
     return spec;
   return { ...spec, placement: previous.placement };
 }
 
-function compare(spec: TaskSpec, wanted: TaskSpec): Difference {
+/** A task has a kept mount only once it needs it, so these make no difference. */
+function compare({ keptMounts }: Service, ofTask: TaskSpec, ofService: TaskSpec): Difference {
+  const spec = withKeptMounts(ofTask, keptMounts?.mounts) ?? ofTask;
+  const wanted = withKeptMounts(ofService, keptMounts?.mounts) ?? ofService;
   // Ignore the task's log driver if the service sets none, because it is then the cluster's default.
   const comparable: TaskSpec =
     wanted.logDriver === undefined ? { ...spec, logDriver: undefined } : spec;

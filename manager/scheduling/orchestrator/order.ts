@@ -2,6 +2,7 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
+import { isKeptMount, taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import type { PlacementRule } from '../../../shared/reasons/codes.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
@@ -32,6 +33,8 @@ export function startsFirst(
   context: ServiceContext,
 ): boolean {
   const { view } = context.cluster;
+  // The old task can still write to an anonymous volume, which then becomes the volume of the new one.
+  if (taskSpecOf(service)?.container?.mounts.some(isKeptMount)) return false;
   if (order === 'start-first') return canStartFirst(view, service.spec, old);
   const overlaps =
     (order === 'automatic' && toleratesOverlap(old)) ||

@@ -1,8 +1,10 @@
 // Chooses the slots that a scale-down removes.
+
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { writtenMounts } from '../../../shared/model/volume/incomplete-data.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import type { ClusterContext, TaskActivity } from './context.ts';
 import { isRunning, isServing, type Slot } from './draft.ts';
 import { fallbackOf } from './fallback.ts';
@@ -13,16 +15,16 @@ const CPU_NOISE_CORES = 0.05;
 type Replica = Readonly<{ slot: Slot; nodeId: string; activity: TaskActivity | undefined }>;
 
 /**
- * Sorts slots in scale-down order. Slots without a ready task come first. A stack service with anonymous volumes always
+ * Sorts slots in scale-down order. Slots without a ready task come first. A service that keeps anonymous volumes always
  * loses its highest slots, as in Compose, because slot 1 has the data from before the service was scaled up. For other
  * services with data, neither readiness nor activity counts, so that the load does not decide which data stays in use.
  */
 export function inRemovalOrder(
   slots: readonly Slot[],
-  { spec }: Service,
+  service: Service,
   cluster: ClusterContext,
 ): Slot[] {
-  const mounts = spec?.task?.container?.mounts ?? [];
+  const mounts = taskSpecOf(service)?.container?.mounts ?? [];
   const highestFirst = slots.toSorted((a, b) => b.number - a.number);
   if (mounts.some(({ source }) => isAnonymousVolumeName(source))) return highestFirst;
   const hasData = writtenMounts(mounts).length > 0;

@@ -6,6 +6,11 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
+import {
+  keptMountsOf,
+  taskSpecOf,
+  withKeptMounts,
+} from '../../../shared/model/volume/kept-mounts.ts';
 import { hasOtherTargets, withRouteLabels } from '../../model/routes/route-targets.ts';
 import { hasLocalVolume } from '../../model/volumes/local-volume.ts';
 import { hasDataBind } from '../../model/volumes/task-data.ts';
@@ -30,8 +35,9 @@ export function newTask(
   service: Service,
   { slot, desiredState, startNotBeforeMs = 0, like }: NewTask,
 ): Task {
+  const outdated = like && outdatedSpecOf(service, like);
   const spec =
-    (like && outdatedSpecOf(service, like)) ?? withLogDriver(cluster, service.spec?.task);
+    withKeptMounts(outdated, keptMountsOf(service)) ?? withLogDriver(cluster, taskSpecOf(service));
   const volumes = previousVolumes(slot, spec);
   return {
     id: cluster.newId(),

@@ -3,6 +3,7 @@ import { conditionOf } from '../../../shared/model/replica/task.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { isLastCopy, itemText } from '../../../shared/volumes/inventory.ts';
 import { isDown, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
@@ -68,7 +69,7 @@ export function immovableReason(store: ReadView, service: Service): string | und
   const rules = placementOf(spec.labels);
   if (
     rules?.volume !== 'ignore' &&
-    hasLocalVolume(spec.task) &&
+    hasLocalVolume(taskSpecOf(service)) &&
     !hasOnlyShippedFiles(store, service)
   ) {
     return 'tasks are pinned to their local volumes: set the label shoal.place-volume to ignore to move tasks without their data';

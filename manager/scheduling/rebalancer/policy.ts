@@ -1,8 +1,10 @@
 // Selects the services that are rebalanced automatically, and their policies.
+
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { canRunTwice, updateOrderOf } from '../../../shared/model/http/update-order.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import {
   DEFAULT_POLICY,
   isRebalancingOff,
@@ -25,7 +27,7 @@ export function exclusionOf(service: Service): string | undefined {
   const ports = spec.endpoint?.ports ?? [];
   if (ports.length === 0 && routesOfSpec(spec).length === 0)
     return 'it has no route and no published port';
-  if (isStateful(service, spec.task)) return 'it has data or an availability group';
+  if (isStateful(service, taskSpecOf(service))) return 'it has data or an availability group';
   const task = { spec: spec.task, ports, serviceLabels: spec.labels };
   if (updateOrderOf(service, false) === 'stop-first' || !canRunTwice(task))
     return 'its tasks cannot start before their predecessors stop';

@@ -1,5 +1,6 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import type { Unit } from '../../model/loop/loop.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import { budgetKeyOf } from '../../model/services/availability-group.ts';
@@ -89,7 +90,7 @@ export class StoreOccupancy implements Occupancy {
 
   /** Reports whether a running `pre_start` step, which is never repeated, may need the service's data. */
   #isUsedByStep(service: Service): boolean {
-    if (!hasData(service, service.spec?.task)) return false;
+    if (!hasData(service, taskSpecOf(service))) return false;
     this.#runningSteps ??= outstandingSteps(this.#store).filter(({ isRunning }) => isRunning);
     const isUsed = this.#runningSteps.some((step) => mayUse(step.service, service));
     this.#awaitsStep ||= isUsed;

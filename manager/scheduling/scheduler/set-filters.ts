@@ -1,4 +1,5 @@
 import { Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { other } from '../../../shared/reasons/codes.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
 import { nameOf } from '../../model/volumes/locations/bindings.ts';
@@ -17,7 +18,7 @@ export function taskOfMember({ service, slot }: Member): Task {
   return {
     ...Task.fromPartial({ id: `${service.id}/${slot}`, slot, serviceId: service.id }),
     desiredState: TaskState.RUNNING,
-    spec: service.spec?.task,
+    spec: taskSpecOf(service),
     specVersion: service.specVersion,
     serviceName: nameOf(service),
     serviceLabels: service.spec?.labels ?? {},

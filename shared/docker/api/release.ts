@@ -180,6 +180,13 @@ export type PlanFactsJson = Readonly<{
     NodeID: string;
     NodeName: string;
   }>[];
+  /** The anonymous volumes and volumes of images that the slots of services keep, although their specs do not name them. */
+  KeptVolumes?: readonly Readonly<{
+    Service: string;
+    Source: string;
+    Target: string;
+    OfImage: boolean;
+  }>[];
   /** The autoscaled services that keep their present replica count, whatever count the release's spec has. */
   KeptCounts?: readonly string[];
   /** The local volumes and host paths of the services that the caller is not allowed to mount, and so cannot copy. */

@@ -1,5 +1,6 @@
 // The names of the volumes that a deployment creates for binds, anonymous volumes and the volumes of images. These names
 // must never change, because a redeployed stack finds its data by them.
+import { ANONYMOUS_VOLUME_LABEL } from '../../labels/names.ts';
 import { shortHash } from '../../text/short-hash.ts';
 
 /** Returns the name of the volume that replaces a bind, such as `blog_bind-data-0a1b2c3d` for `./data`. */
@@ -23,6 +24,21 @@ export function isBindVolumeName(name: string): boolean {
 /** Reports whether a name has the form that `anonymousVolumeSource` returns, with or without its slot filled in. */
 export function isAnonymousVolumeName(name: string): boolean {
   return /_anon-.*-[0-9a-f]{8}-(\d+|\{\{\.Task\.Slot\}\})$/.test(name);
+}
+
+/** Returns the name of one slot's volume for a result of `anonymousVolumeSource`. */
+export function nameInSlot(source: string, slot: number): string {
+  return source.replace('{{.Task.Slot}}', String(slot));
+}
+
+/** Reports whether a name is the random one of an anonymous volume. */
+export function isGeneratedName(name: string): boolean {
+  return /^[0-9a-f]{64}$/.test(name);
+}
+
+/** Reports whether a volume or the source of a mount is an anonymous volume that stays with its slot. See `kept-mounts.ts`. */
+export function isKeptVolume(name: string, labels: Readonly<Record<string, string>> = {}): boolean {
+  return ANONYMOUS_VOLUME_LABEL in labels && isAnonymousVolumeName(name);
 }
 
 export function derivedVolumeKey(prefix: string, path: string): string {

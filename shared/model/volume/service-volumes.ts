@@ -1,4 +1,5 @@
 // Relates the local volumes of the nodes to the services whose specs mount them, whether or not a container exists.
+
 import type {
   Mount,
   Node,
@@ -15,6 +16,7 @@ import { isClusterMount } from './cluster-mounts.ts';
 import { isBoundTo, isCurrentCopy } from './copy-records.ts';
 import { bindVolumeName, isAnonymousVolumeName, isBindVolumeName } from './derived-volumes.ts';
 import { expandedName } from './expanded-name.ts';
+import { taskSpecOf } from './kept-mounts.ts';
 
 /** How a Compose file asks for a volume. `image` is a `VOLUME` of the image that the file does not mention. */
 export type VolumeKind = 'named' | 'bind' | 'anonymous' | 'image';
@@ -50,7 +52,7 @@ export function usesOfVolume(
     record.nodeId !== '' && !all.some(({ spec }) => isBoundTo(record, spec?.name ?? ''));
   for (const service of all) {
     const { spec } = service;
-    const mount = spec?.task?.container?.mounts.find((one) =>
+    const mount = taskSpecOf(service)?.container?.mounts.find((one) =>
       mountsVolume(service, one, volume, node),
     );
     if (spec === undefined || mount === undefined) continue;

@@ -3,7 +3,6 @@ import { isShoalError, messageOf } from '../../errors.ts';
 import { SHIPPED_LABEL } from '../../labels/names.ts';
 import { isShipmentName } from '../../model/secret/versions.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
-import { printable } from '../../text/text.ts';
 import { noteText } from '../compose/check.ts';
 import { type MeaningOf, meaningOfSpec, writableMeanings } from '../compose/meaning.ts';
 import { absolutePath, mountPathOf } from '../compose/paths.ts';
@@ -11,7 +10,7 @@ import type { PullPolicy } from '../compose/pull-policy.ts';
 import type { Need, Stack } from '../compose/stack.ts';
 import type { Finding } from '../plan/findings.ts';
 import { findingText } from '../plan/text.ts';
-import { mountsOf, recordsOf } from '../resolve/bind-records.ts';
+import { recordsOf } from '../resolve/bind-records.ts';
 import type { BindFiles, Project } from '../resolve/client.ts';
 import { type ConvertedStack, StackConverter } from '../resolve/converter.ts';
 import { namesOfFiles, withFileVersions } from '../resolve/desired-files.ts';
@@ -19,7 +18,6 @@ import type { Adoption } from '../resolve/existing-volumes.ts';
 import type { ContentVersion } from '../resolve/file-version.ts';
 import { imageOf, withChosenImage } from '../resolve/image-choice.ts';
 import { ImageLookups } from '../resolve/image-lookups.ts';
-import { imageVolumePaths } from '../resolve/image-volumes.ts';
 import { withLiveSettings } from '../resolve/live-settings.ts';
 import { separateCopyNotes } from '../resolve/place-groups.ts';
 import { publishedServices, withoutBuilds } from '../resolve/published-images.ts';
@@ -42,7 +40,7 @@ import { unappliedRefusals } from '../verdict/inputs.ts';
 import type { Deployed } from './deployed.ts';
 import { buildErrors, keptBuilds } from './edit-builds.ts';
 import { editedFiles, type Version } from './edit-files.ts';
-import { pendingSpecs, type ServiceSteps, serviceSteps } from './edit-steps.ts';
+import { pendingSpecs, serviceSteps } from './edit-steps.ts';
 import { readSource } from './read-source.ts';
 import type { Source } from './source.ts';
 import { completeSource, withStoredContents } from './stored-values.ts';
@@ -248,7 +246,6 @@ export class EditPreparer {
         ...volumes.notes,
         ...replication.findings.map(findingText),
         ...services.notes,
-        ...missingVolumeNotes(after, services),
         ...this.#clusterNotes(edited.project),
       ],
     };
@@ -381,23 +378,6 @@ function imageRefusals(before: Stack | undefined, { services, images }: Converte
     return (choice && unavailableImage(spec.Name, choice, remedy)) ?? [];
   });
   return unappliedRefusals(inputs);
-}
-
-/** Warns if an edit replaces a task that lacks the volume of its image, because the image could not be read earlier. */
-function missingVolumeNotes(wanted: Stack, { steps, specs }: ServiceSteps): string[] {
-  return wanted.services.flatMap((spec) => {
-    const isReplaced = steps.some(
-      (step) => step.kind === 'update' && step.name === spec.Name && step.replaces,
-    );
-    const mounts = specs.filter(({ Name }) => Name === spec.Name).flatMap(mountsOf);
-    return (isReplaced ? imageVolumePaths(spec) : [])
-      .filter((path) => !mounts.some(({ Target }) => Target === path))
-      .map((path) =>
-        printable(
-          `${spec.Name} has no volume for the VOLUME ${path} of its image, so this edit deletes the data there. Save it with "shoal cp" first`,
-        ),
-      );
-  });
 }
 
 /** Removes the generated secrets that hold the files of binds. */

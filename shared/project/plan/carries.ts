@@ -21,10 +21,12 @@ export function withCarries(
   const all = findings.map((finding): Finding => {
     if (!isReplacement(finding)) return finding;
     const obstacle = obstacleTo(finding, replacements, transition, facts);
-    if (obstacle !== undefined) return { ...finding, obstacle };
     const writers = writersOf(finding, transition.before);
-    if (!facts.keepsData)
-      return writers.some(hasSeveralTasks) ? { ...finding, stopsReplicas: true } : finding;
+    const stops = writers.some(hasSeveralTasks) && { stopsReplicas: true as const };
+    // With `--prune`, the data of a service that is left over can be copied.
+    if (obstacle !== undefined)
+      return { ...finding, obstacle, ...(obstacle === 'left-over' && stops) };
+    if (!facts.keepsData) return { ...finding, ...stops };
     const { service, path, to } = finding;
     const [from, stopped] = [sourceOf(finding), writers.map(({ name }) => name)];
     return { code: 'data-carried', service, former: formerOf(finding), path, from, to, stopped };

@@ -2,6 +2,7 @@
 
 import { repositoryOf } from '../../docker/reference.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
+import { isScratchTarget } from '../../model/volume/classify.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { absolutePath } from '../compose/paths.ts';
@@ -224,7 +225,17 @@ function renamedServices(
           repositoryOf(former.image) === repositoryOf(service.image) ||
           [now, next].every(({ storage }) => isAnonymousVolumeName(storage.name));
         if (!isSimilar || isSame(now, next) || (isMounted(now) && !isLeftOver(former))) return [];
-        const places = { path: next.path, from: now.storage, to: next.storage };
+        // The service of an inactive profile is still in the file.
+        const isAnonymous =
+          isAnonymousVolumeName(now.storage.name) &&
+          !isScratchTarget(now.path) &&
+          !facts.inactiveProfiles?.has(former.name);
+        const places = {
+          path: next.path,
+          from: now.storage,
+          to: next.storage,
+          ...(isAnonymous && { isAnonymous }),
+        };
         return [{ code: 'service-renamed', service: service.name, former: former.name, ...places }];
       }),
     ),

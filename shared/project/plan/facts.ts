@@ -24,6 +24,14 @@ type VolumeCopy = Readonly<{
   isExcluded?: boolean;
 }>;
 
+/** An anonymous volume or the volume of an image that the slots of a service keep. `source` contains the slot's template. */
+export type KeptVolume = Readonly<{
+  service: string;
+  source: string;
+  target: string;
+  isOfImage: boolean;
+}>;
+
 /** A directory with files that tasks have written outside their mounts. */
 export type WrittenDirectory = Readonly<{ path: string; files: number; sizeBytes: number }>;
 
@@ -58,6 +66,8 @@ export type Facts = Readonly<{
   imageVolumes?: ReadonlyMap<string, readonly string[]>;
   /** The `VOLUME` paths of the images that services run afterwards, by service. `servicesWithVacatedPaths` lists the services. */
   nextImageVolumes?: ReadonlyMap<string, readonly string[]>;
+  /** The volumes that the services keep now, although their specs do not name them. */
+  keptVolumes?: readonly KeptVolume[];
   /** The services whose tasks have all stopped or failed to start. They have no files to lose. */
   stopped?: readonly string[];
   /** The files that the running tasks have written since they became ready, by service. `replacedServices` lists the services. */

@@ -87,7 +87,8 @@ type Fields = {
   /** Other services mount the volumes of a removed service, but not necessarily on its nodes. */
   'copies-left': OfService & { perNode: readonly Storage[] };
   /** A new service has an empty volume where a similar service, which is no longer in the files, has data. */
-  'service-renamed': Replaced & { former: string; from: Storage };
+  /** `isAnonymous` is set if the volume is named after the service, so that no Compose file can mount it again. */
+  'service-renamed': Replaced & { former: string; from: Storage; isAnonymous?: true };
   /** A volume is added at a path where the tasks have written to their containers or to anonymous volumes, if at all. `deletesData` is set if the tasks are known to have data there. */
   'path-covered': AtPath & { to: Storage; deletesData?: true };
   'anonymous-volume-dropped': AtPath;
@@ -268,7 +269,10 @@ export type WarningCode = {
   [Code in FindingCode]: (typeof CLASSES)[Code] extends 'surprising' ? Code : never;
 }[FindingCode];
 
-export const classOf = ({ code }: Finding): ChangeClass => CLASSES[code];
+export function classOf(finding: Finding): ChangeClass {
+  if (finding.code === 'service-renamed' && finding.isAnonymous) return 'destructive';
+  return CLASSES[finding.code];
+}
 
 export function ofClass(findings: readonly Finding[], wanted: ChangeClass): Finding[] {
   return findings.filter((finding) => classOf(finding) === wanted);

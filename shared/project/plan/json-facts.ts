@@ -28,6 +28,12 @@ export function factsOfJson(
         isExcluded: Excluded,
       }),
     ),
+    keptVolumes: (json.KeptVolumes ?? []).map(({ Service, Source, Target, OfImage }) => ({
+      service: Service,
+      source: Source,
+      target: Target,
+      isOfImage: OfImage,
+    })),
     earlierSpecs: json.EarlierSpecs.map(({ Spec, Release, User = '' }) => ({
       spec: viewOfJson(Spec, networks),
       ...(Release !== undefined && { changedBy: { release: Release, user: User } }),

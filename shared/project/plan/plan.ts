@@ -7,6 +7,7 @@ import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
 import { copiesInQuestion, groupCopyFindings, joinedVolumes } from './group-copies.ts';
 import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
+import { withKeptVolumes } from './kept-volumes.ts';
 import { oneCopyFindings } from './one-copy.ts';
 import { constrainedPaths, leftPathFindings } from './placement.ts';
 import type { ServiceView } from './service-view.ts';
@@ -19,8 +20,9 @@ import { withWrittenFiles } from './written-files.ts';
  * surprising ones, and then one ordinary finding for each service that changes.
  */
 export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
-  const transition = withKeptCounts(given, facts);
-  const ordinary = serviceFindings(transition, facts);
+  const counted = withKeptCounts(given, facts);
+  const transition = withKeptVolumes(counted, facts);
+  const ordinary = serviceFindings(counted, facts);
   const isChanged = ordinary.some(({ code }) => code !== 'service-rerun');
   const findings = [
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
@@ -46,7 +48,8 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
 }
 
 /** Returns the local volumes and host paths whose states can change the plan. Most deployments have none. */
-export function storageInQuestion(transition: Transition, facts: Facts = {}): string[] {
+export function storageInQuestion(given: Transition, facts: Facts = {}): string[] {
+  const transition = withKeptVolumes(given, facts);
   const names = [dataFindings, writerFindings, databaseSettingFindings]
     .flatMap((find) => find(transition, facts))
     .flatMap((finding): unknown[] => Object.values(finding).flat())

@@ -121,8 +121,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'data-not-remounted': ({ service, kept }) =>
     `${service} starts without the data that it had in ${storages(kept)} before it was removed. To use that data, mount it as before, or set the "name" of the new volume to that of the old one`,
   'copies-left': ({ service, perNode }) => `${service} is removed. ${copiesText(perNode)}`,
-  'service-renamed': ({ service, former, path, from, to, obstacle }) =>
-    `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}. ${renameAdvice(obstacle)}`,
+  'service-renamed': ({ service, former, path, from, to, obstacle, isAnonymous }) =>
+    `${service} starts with ${storageText(to)} at ${path}, and not with the data of ${former} in ${storageText(from)}${isAnonymous ? '' : `. ${renameAdvice(obstacle)}`}`,
   'path-covered': ({ service, path, to }) =>
     `${service} gets ${storageText(to)} at ${path}, without any files that its current tasks have written there. To keep such files, save them with "shoal cp" first`,
   'anonymous-volume-dropped': ({ service, path }) =>
@@ -344,6 +344,14 @@ function remedyOf(finding: Finding, canCopy: boolean): string | undefined {
     const { service, path, isStopped } = finding;
     const first = preparationText(service, isStopped);
     return `To keep the data of ${service} at ${path}, ${first}, ${saveText(service, path)}.`;
+  }
+  if (finding.code === 'service-renamed') {
+    const { former, path, obstacle, stopsReplicas } = finding;
+    const keep = `To keep the data of ${former} at ${path}`;
+    if (!canCopy || (obstacle !== undefined && obstacle !== 'left-over'))
+      return `${keep}, keep the service's name.`;
+    const flags = ['--keep-data', stopsReplicas && '--allow-downtime', obstacle && '--prune'];
+    return `${keep}, add ${flags.filter(Boolean).join(' ')}, which copies it to ${finding.service}, or keep the service's name.`;
   }
   if (finding.code !== 'data-replaced' && finding.code !== 'data-deleted') return undefined;
   const { service, path, to, obstacle, stopsReplicas, isStopped } = finding;

@@ -7,6 +7,7 @@ import { databaseOfView } from './database-kinds.ts';
 import { replacesTasks } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf, type WrittenFiles } from './facts.ts';
 import { byClass, type Finding } from './findings.ts';
+import { withKeptVolumes } from './kept-volumes.ts';
 import { isPersistent, placeAt, placesOf } from './places.ts';
 import { blockersOf } from './questions.ts';
 import { isJob, type ServiceView } from './service-view.ts';
@@ -74,9 +75,10 @@ export function withWrittenFiles(
 export function withAnonymousVolumes(
   findings: readonly Finding[],
   transition: Transition,
-  { writtenFiles }: Facts,
+  facts: Facts,
 ): Finding[] {
-  const dropped = replacedServices(transition).flatMap((before) => {
+  const { writtenFiles } = facts;
+  const dropped = replacedServices(withKeptVolumes(transition, facts)).flatMap((before) => {
     const { name: service } = before;
     const written = writtenFiles?.get(service);
     const isNamed = (path: string) =>

@@ -7,6 +7,7 @@ import { isVolumeName } from '../../model/volume/volume-name.ts';
 import type {
   EarlierSpec,
   Facts,
+  KeptVolume,
   StorageState,
   Transition,
   UncheckedFact,
@@ -36,7 +37,8 @@ export type FactReader = Pick<ClusterApi, 'get' | 'tryGet'>;
 
 type ContainerFacts = Required<
   Pick<Facts, 'imageVolumes' | 'nextImageVolumes' | 'stopped' | 'writtenFiles' | 'unchecked'>
->;
+> &
+  Pick<Facts, 'keptVolumes'>;
 
 /** Finds out what the tasks that a release replaces have written, which volumes their images declare, and what limits their replicas. */
 export async function readContainerFacts(
@@ -49,12 +51,14 @@ export async function readContainerFacts(
   const imageVolumes = new Map<string, readonly string[]>();
   const writtenFiles = new Map<string, WrittenFiles>();
   const stopped: string[] = [];
+  const keptVolumes: KeptVolume[] = [];
   const unchecked = await Promise.all(
     replacedServices(transition).map(async ({ name: service, image }): Promise<UncheckedFact[]> => {
-      const { found, gaps, isStopped } =
+      const { found, gaps, isStopped, kept } =
         (await early?.filesOf(service)) ?? (await searchService(api, searches, service));
       if (isStopped) stopped.push(service);
       writtenFiles.set(service, found);
+      keptVolumes.push(...kept.map((one) => ({ ...one, service })));
       const facts = gaps.map((gap) => ({ service, check: 'written-files', ...gap }) as const);
       if (!gainsVolume.includes(service)) return facts;
       const declared = await lookups.volumes(image);
@@ -84,6 +88,7 @@ export async function readContainerFacts(
     writtenFiles,
     unchecked: unchecked.flat(),
     ...limits,
+    ...(keptVolumes.length > 0 && { keptVolumes }),
   };
 }
 

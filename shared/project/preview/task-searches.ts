@@ -5,8 +5,11 @@ import { type Checked, TIMED_OUT, UNSUPPORTED, unchecked } from '../../checked.t
 import type { HiddenFilesJson } from '../../docker/api/image-files.ts';
 import type { NodeJson, TaskJson } from '../../docker/api/swarm.ts';
 import type { WrittenFilesJson } from '../../docker/api/written-files.ts';
+import { IMAGE_VOLUME_LABEL } from '../../labels/names.ts';
 import { dataVolumesOf, writtenFilesPath } from '../../model/container/written-files.ts';
-import type { WrittenFiles } from '../plan/facts.ts';
+import { normalizedPath } from '../../model/volume/bind-paths.ts';
+import { isKeptVolume } from '../../model/volume/derived-volumes.ts';
+import type { KeptVolume, WrittenFiles } from '../plan/facts.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 
 /** Limits the search in a service with many replicas. */
@@ -25,10 +28,27 @@ export type ServiceFiles = Readonly<{
   gaps: readonly Gap[];
   /** Whether the service has tasks, and none of them runs. */
   isStopped: boolean;
+  /** The kept mounts of the tasks that are meant to run. */
+  kept: readonly Omit<KeptVolume, 'service'>[];
 }>;
 
 export const tasksPath = (service: string): string =>
   `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`;
+
+function keptOf(tasks: readonly TaskJson[]): ServiceFiles['kept'] {
+  const kept = tasks
+    .filter(({ DesiredState }) => ['ready', 'running'].includes(DesiredState))
+    .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])
+    .flatMap(({ Source: source = '', Target = '', VolumeOptions: { Labels = {} } = {} }) => {
+      const found = {
+        source,
+        target: normalizedPath(Target),
+        isOfImage: IMAGE_VOLUME_LABEL in Labels,
+      };
+      return isKeptVolume(source, Labels) ? found : [];
+    });
+  return [...new Map(kept.map((one) => [one.target, one])).values()];
+}
 
 /** The searches of one command. Once a search on a node has timed out, the node gets no further ones. */
 export class TaskSearches {
@@ -49,10 +69,10 @@ export class TaskSearches {
       (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
     );
     const isStopped = tasks.length > 0 && running.length === 0;
-    return { ...(await this.writtenFiles(replicas)), isStopped };
+    return { ...(await this.writtenFiles(replicas)), isStopped, kept: keptOf(tasks) };
   }
 
-  async writtenFiles(tasks: readonly TaskJson[]): Promise<Omit<ServiceFiles, 'isStopped'>> {
+  async writtenFiles(tasks: readonly TaskJson[]): Promise<Pick<ServiceFiles, 'found' | 'gaps'>> {
     // What a task writes before it is ready, its replacement writes again.
     const ready = tasks.filter(({ Status }) => Status.State === 'running');
     const results = await Promise.all(

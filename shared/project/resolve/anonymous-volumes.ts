@@ -12,8 +12,8 @@ const isAnonymous = ({ Type, Source }: MountJson) => Type === 'volume' && !Sourc
 
 /**
  * Returns the spec with a named volume in place of each anonymous one, if the service has a single replica. The name
- * contains the slot, so the service keeps its data when it is scaled up later. Other services keep anonymous volumes,
- * which usually hold scratch data and must not tie their tasks to nodes.
+ * contains the slot, so the service keeps its data when it is scaled up later. With several replicas, the nodes name a
+ * volume only once a task has written to it (`kept-mounts.ts`), so that a stateless service keeps its start-first updates.
  */
 export function withNamedVolumes(
   spec: ServiceSpecJson,
@@ -33,12 +33,13 @@ export function withNamedVolumes(
       absolutePath('/', Target),
     );
     const isDeployed = deployed.some((each) => each.Source === Source);
-    if (Mode.Replicated === undefined || !(hasOneTask(spec) || isDeployed)) {
+    if (Mode.Replicated === undefined) {
       notes.push(
         `${Name}: the anonymous volume ${Target} starts empty in every new task. To keep its data, use a named volume`,
       );
       return mount;
     }
+    if (!hasOneTask(spec) && !isDeployed) return mount;
     summary.push({
       text: `anonymous volume ${Target} of ${Name}: volume ${Source}`,
       entry: { heading: 'Kept in an anonymous volume', item: `${Name}:${Target}` },

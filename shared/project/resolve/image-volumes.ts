@@ -33,11 +33,6 @@ const targetOf = ({ Target = '' }: MountJson) => absolutePath('/', Target);
 const isOfImage = ({ VolumeOptions }: MountJson) =>
   VolumeOptions?.Labels?.[IMAGE_VOLUME_LABEL] !== undefined;
 
-/** Returns the paths at which a service mounts the volumes of its image. */
-export function imageVolumePaths(spec: ServiceSpecJson): string[] {
-  return mountsOf(spec).filter(isOfImage).map(targetOf);
-}
-
 /** Adds the volumes of images to a stack. */
 export class ImageVolumes {
   readonly #lookups: ImageLookups;
@@ -83,7 +78,7 @@ export class ImageVolumes {
 /**
  * Returns the spec with a volume for each declared path at which the file mounts nothing. As with anonymous volumes, only
  * a service with one replica gets one, and it keeps the volume when it is scaled up. If the paths are unknown, the service
- * keeps the volumes that it has.
+ * keeps the volumes that it has. The nodes keep any other volume of a replicated service once a task has written to it.
  */
 function withImageVolumes(
   spec: ServiceSpecJson,
@@ -96,7 +91,7 @@ function withImageVolumes(
   const own = mountsOf(spec);
   const deployed = live === undefined ? [] : mountsOf(live);
   const earlier = deployed.filter(isOfImage);
-  if ('problem' in declared && declared.problem !== '' && earlier.length === 0) {
+  if ('problem' in declared && declared.problem !== '' && Mode.Replicated === undefined) {
     notes.push(
       `${Name}: cannot read its image, so a VOLUME of that image starts empty in every new task: ${declared.problem}`,
     );
@@ -110,16 +105,13 @@ function withImageVolumes(
     const isDeployed = deployed.some((mount) => mount.Source === Source);
     if (databaseOfDirectory(Target) && isClientJob(spec)) return [];
     // The agent would expand a template in the path.
-    if (
-      Mode.Replicated === undefined ||
-      !(hasOneTask(spec) || isDeployed) ||
-      Target.includes('{{')
-    ) {
+    if (Mode.Replicated === undefined || Target.includes('{{')) {
       notes.push(
         `${Name}: the VOLUME ${Target} of its image starts empty in every new task. To keep its data, mount a named volume there`,
       );
       return [];
     }
+    if (!hasOneTask(spec) && !isDeployed) return [];
     summary.push({
       text: `VOLUME ${Target} of the image of ${Name}: volume ${Source}`,
       entry: {

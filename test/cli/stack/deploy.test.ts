@@ -53,7 +53,7 @@ test.serial('an existing service keeps its settings until the change is accepted
   t.regex(stderr, /--accept-changes:\n {2}held_app: environment.PASSWORD gets another value\n/);
   t.regex(stderr, /held_app: networks.default.aliases: \(not set\) becomes \["application"\]/);
   t.regex(stderr, /held_app, held_plain: deploy.labels.shoal.lifecycle: \(not set\) becomes/);
-  t.notRegex(stderr, /hunter2|(?<!Create )held_added(?!: cannot read its image)/);
+  t.notRegex(stderr, /hunter2|(?<!Create )held_added/);
   t.deepEqual(
     ['held_app', 'held_plain'].map((name) => service(name)?.spec),
     before.map((each) => each?.spec),

@@ -291,6 +291,7 @@ export function factsJson({
   keptCounts,
   deniedSources,
   volumeCopies,
+  keptVolumes,
 }: PlanFacts): PlanFactsJson {
   return {
     Storage: storage as PlanFactsJson['Storage'],
@@ -310,6 +311,14 @@ export function factsJson({
         Volume: volume,
         NodeID: nodeId,
         NodeName: nodeName,
+      })),
+    }),
+    ...(keptVolumes.length > 0 && {
+      KeptVolumes: keptVolumes.map(({ service, source, target, isOfImage }) => ({
+        Service: service,
+        Source: source,
+        Target: target,
+        OfImage: isOfImage,
       })),
     }),
     ...(formerVolumes.length > 0 && {

@@ -1,6 +1,8 @@
 import { isSameImageName, withoutDigest } from '../../../../shared/docker/reference.ts';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import { UnresponsivePathError } from '../../../../shared/io/run-on-path.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { isKeptVolume } from '../../../../shared/model/volume/derived-volumes.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { imageSizes } from '../../../image/sizes.ts';
@@ -144,7 +146,9 @@ async function pruneVolumes(deps: Deps, call: Call): Promise<Reply> {
     if (volume.damage !== undefined) continue;
     // As in Docker, skip volumes whose data may be stored elsewhere, because removing them frees no space.
     if (driver !== 'local' || Object.keys(options).length > 0) continue;
-    if (!(all || anonymous) || !isWanted(labels, createdAtMs)) continue;
+    // The volume of a slot is anonymous for Docker's users. That of a stack stays, because a rollback can need it.
+    const isAnonymous = anonymous || (isKeptVolume(name, labels) && !(STACK_LABEL in labels));
+    if (!(all || isAnonymous) || !isWanted(labels, createdAtMs)) continue;
     if (volumeUsers(await runtime.list(), deps, name).length > 0) continue;
     if (await isNeeded(volume)) continue;
     await unlessUsed(deps, name, async () => {

@@ -345,6 +345,7 @@ export async function startMember(
   };
   const volumeReporter: VolumeReporter = new VolumeReporter({
     volumes: parts.unwrittenVolumes,
+    slots: { keep: () => tasks.keepVolumes(), canKeep: (one) => tasks.canKeepVolumes(one) },
     containers: () => parts.runtime.list(),
     container: (id) => parts.runtime.get(id),
     description: () => description(),
@@ -504,6 +505,13 @@ export async function startMember(
       },
       signal,
     );
+  const followAnonymousVolumes = async (signal: AbortSignal) => {
+    const unsubscribe = parts.unwrittenVolumes.onWritten(({ anonymous }) => {
+      if (anonymous) void tasks.keepVolumes();
+    });
+    await Promise.all([tasks.keepVolumes(), aborted(signal)]);
+    unsubscribe();
+  };
   const followContents = (signal: AbortSignal) =>
     parts.hostContents.follow((found) => {
       contents = found;
@@ -662,6 +670,7 @@ export async function startMember(
           session.describe(description());
         }, signal),
         volumeReporter.run(session, signal),
+        followAnonymousVolumes(signal),
         followContents(signal),
         followSizes(signal),
         aborted(signal).then(() => lookups.close()),

@@ -31,6 +31,7 @@ import {
 import type { UsageRecorder } from '../../../containers/usage/recorder.ts';
 import type { HostContents } from '../../../containers/volume/io/host-contents.ts';
 import type { LocalVolumes } from '../../../containers/volume/io/local-volumes.ts';
+import type { SlotVolumes } from '../../../containers/volume/io/slot-volumes.ts';
 import type { UnwrittenVolumes } from '../../../containers/volume/io/unwritten-volumes.ts';
 import type { VolumeCopies } from '../../../containers/volume/io/volume-copies.ts';
 import type { FreeSpace } from '../../../host/disk/free-space.ts';
@@ -107,6 +108,7 @@ export type HostParts = Readonly<{
   volumes: LocalVolumes;
   volumeClaims: VolumeClaims;
   volumeCopies: VolumeCopies;
+  slotVolumes: SlotVolumes;
   unwrittenVolumes: UnwrittenVolumes;
   hostContents: Pick<HostContents, 'follow'>;
   events: EventBus;
@@ -198,6 +200,7 @@ export function createTaskRuntime(
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
     volumeCopies: parts.volumeCopies,
+    slotVolumes: parts.slotVolumes,
     shipped: new ShippedMounts({
       directory: parts.paths.shippedFiles,
       runtime: parts.runtime,

@@ -31,7 +31,14 @@ import { isDeadFuseMount } from '../../../host/disk/io/mount-probe.ts';
 import { removeTree } from '../../../host/disk/io/remove-tree.ts';
 import { type MountRequest, mountRequest } from '../mount-line.ts';
 import { checkVolumeName, LOCAL_DRIVER } from '../names.ts';
-import type { CopyMarks, Volume, VolumeChange, VolumeMounts, Volumes } from '../types.ts';
+import type {
+  CopyMarks,
+  SlotVolume,
+  Volume,
+  VolumeChange,
+  VolumeMounts,
+  Volumes,
+} from '../types.ts';
 import type { Mounter } from './mounter.ts';
 import type { PluginVolume, VolumePlugins } from './volume-plugins.ts';
 
@@ -50,6 +57,9 @@ const STORED = objectWith({
   setAsideFrom: optional(isString),
   wasMoved: optional(isBoolean),
   isGlobal: optional(isBoolean),
+  origin: optional(
+    objectWith({ formerName: isString, taskId: isString, target: isString, isOfImage: isBoolean }),
+  ),
 });
 
 export const METADATA_FILE = 'volume.json';
@@ -164,6 +174,24 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     await writeMetadata(home, { ...volume, name, setAsideFrom: volume.name });
     this.#onChange?.({ action: 'destroy', volume });
     await this.moveIn(home, name);
+  }
+
+  /** Gives an anonymous volume a free name. It stays anonymous if a crash interrupts that. */
+  async giveName(volume: Volume, named: SlotVolume & CopyMarks): Promise<Volume> {
+    const { name, origin, setAsideFrom, copyId } = named;
+    const home = join(this.#directory, volume.name);
+    const labels = { ...volume.labels, ...named.labels };
+    await writeMetadata(home, {
+      ...volume,
+      name,
+      labels,
+      origin,
+      setAsideFrom,
+      copyId,
+      anonymous: false,
+    });
+    this.#onChange?.({ action: 'destroy', volume });
+    return this.moveIn(home, name);
   }
 
   /** Undoes `setAside`. The original name must be free. */
@@ -402,8 +430,7 @@ export class LocalVolumes implements Volumes, VolumeMounts {
 
   async #read(name: string): Promise<Volume | undefined> {
     const remedy = `to keep the volume's files, delete this file and create the volume again; to discard them, run "docker volume rm ${name}"`;
-    const shape = (json: unknown) =>
-      STORED(json) && [(json as Stored).name, (json as Stored).setAsideFrom].includes(name);
+    const shape = (json: unknown) => STORED(json) && namesOf(json as Stored).includes(name);
     const stored = await readStateFile<Stored>(
       join(this.#directory, name, METADATA_FILE),
       shape,
@@ -412,6 +439,10 @@ export class LocalVolumes implements Volumes, VolumeMounts {
     // A rename was interrupted, and the volume has its original name.
     if (stored?.setAsideFrom === name)
       return this.#volume({ ...stored, name, setAsideFrom: undefined });
+    if (stored?.origin?.formerName === name) {
+      const unset = { origin: undefined, setAsideFrom: undefined, copyId: undefined };
+      return this.#volume({ ...stored, ...unset, name, anonymous: true });
+    }
     return stored && this.#volume(stored);
   }
 
@@ -431,6 +462,11 @@ export class LocalVolumes implements Volumes, VolumeMounts {
   #volume(stored: Stored): Volume {
     return { ...stored, mountpoint: join(this.#directory, stored.name, '_data') };
   }
+}
+
+/** Returns the names that the directory of a volume can have, because its metadata is written before it is renamed. */
+function namesOf({ name, setAsideFrom, origin }: Stored): (string | undefined)[] {
+  return [name, setAsideFrom, origin?.formerName];
 }
 
 /** Writes the metadata of the volume in the directory `home`, atomically and durably. */

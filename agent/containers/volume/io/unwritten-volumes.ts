@@ -249,8 +249,10 @@ function canBeUnwritten(volume: Volume): boolean {
   );
 }
 
-function writtenEntry({ name, copyId = '' }: Volume): WrittenVolume {
-  return { name, copyId };
+function writtenEntry({ name, copyId = '', origin }: Volume): WrittenVolume {
+  if (origin === undefined || copyId !== '') return { name, copyId };
+  const { taskId, target, isOfImage } = origin;
+  return { name, copyId, origin: { taskId, target, isOfImage } };
 }
 
 /** Returns the names of the local volumes to which a container can write. */

@@ -156,7 +156,8 @@ export class VolumeCheck {
     this.#baseline = baseline;
     if (baseline === undefined) return 'unknown';
     if (this.#record.writtenAt === baseline.version) return 'written';
-    if (this.#startsAsData(baseline)) return this.#markWritten(baseline);
+    // A volume with an origin has got its name because it was written.
+    if (volume.origin || this.#startsAsData(baseline)) return this.#markWritten(baseline);
     const search = this.#searchOf(baseline);
     if (await hasChanged(search)) return this.#markWritten(baseline);
     this.#lacksWatches = search.lacksWatches;

@@ -14,7 +14,7 @@ import type { SwapResult, VolumeFacts } from '../../../../shared/volumes/copy-pr
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
 import { CONVERTED, chooseCopy, type FoundCopies, isOutdated } from '../copy-choice.ts';
-import type { Volume, Volumes } from '../types.ts';
+import type { SlotVolume, Volume, Volumes } from '../types.ts';
 import {
   hasOnlyMovedData,
   isPlainDirectory,
@@ -95,6 +95,34 @@ export class VolumeCopies {
     return this.#locks.run(name, async () => {
       const present = await this.#deps.volumes.recorded(name);
       if (present !== undefined && (await hasOnlyMovedData(present))) await this.#setAside(name);
+    });
+  }
+
+  /**
+   * Gives a task's anonymous volume the name of its slot. If a volume with that name is in use or has recorded data, this
+   * one stays anonymous while `isInUse`, and is set aside afterwards. Returns undefined if it stays anonymous.
+   */
+  keepForSlot(volume: Volume, wanted: SlotVolume, isInUse: boolean): Promise<Volume | undefined> {
+    const { volumes, isClaimed, isUnwritten } = this.#deps;
+    const { name } = wanted;
+    return this.#locks.run(name, async () => {
+      const present = await volumes.recorded(name);
+      const isBusy = isClaimed?.(name) || (await this.usersOf(name)).some(isRunning);
+      const givesWay = async (other: Volume) =>
+        isOutdated(other) || (isInUse && other.copyId === undefined) || isUnwritten?.(other);
+      if (present === undefined || (!isBusy && (await givesWay(present)))) {
+        // A task that is prepared with an unwritten copy gets this volume instead.
+        const copyId = present && !isOutdated(present) ? present.copyId : undefined;
+        if (present && copyId) await volumes.mark(present, { copyId: undefined });
+        await this.#setAside(name);
+        return volumes.giveName(volume, { ...wanted, copyId });
+      }
+      if (isInUse) return undefined;
+      return volumes.giveName(volume, {
+        ...wanted,
+        name: this.#asideName(name),
+        setAsideFrom: name,
+      });
     });
   }
 
@@ -335,7 +363,7 @@ export class VolumeCopies {
 
   /** Frees a volume's name. Stopped containers refer to the name, so they get the volume that has it next. */
   async #setAside(name: string, wanted?: string): Promise<void> {
-    const { volumes, directory, clock, log } = this.#deps;
+    const { volumes, directory, log } = this.#deps;
     if (!existsSync(join(directory, name))) return;
     // A directory that has lost its metadata can still contain data, so it becomes a volume again.
     const volume = await volumes.ensure(name);
@@ -348,16 +376,21 @@ export class VolumeCopies {
       throw refuse(`it is in use by ${running.join(', ')}: stop these containers first`);
     if (await isEmptyDirectory(volume.mountpoint))
       return volumes.remove(name, { force: true, users: [] });
-    const nowMs = clock.now();
-    let attempt = 1;
-    while (existsSync(join(directory, setAsideName(name, nowMs, attempt)))) attempt++;
     const isFree = wanted !== undefined && !existsSync(join(directory, wanted));
-    const newName = isFree ? wanted : setAsideName(name, nowMs, attempt);
+    const newName = isFree ? wanted : this.#asideName(name);
     // The renaming changes the metadata, whose time shows whether the source of a move was written afterwards.
     const isWritten = volume.movedTo !== undefined && !(await hasOnlyMovedData(volume));
     const marks = isWritten ? { movedTo: undefined, copyId: undefined } : {};
     await volumes.setAside({ ...volume, ...marks }, newName);
     log.info('renamed an outdated volume', { volume: name, newName });
+  }
+
+  #asideName(name: string): string {
+    const { directory, clock } = this.#deps;
+    const nowMs = clock.now();
+    let attempt = 1;
+    while (existsSync(join(directory, setAsideName(name, nowMs, attempt)))) attempt++;
+    return setAsideName(name, nowMs, attempt);
   }
 
   async #asOnlyWriter(

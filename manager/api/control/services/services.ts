@@ -16,6 +16,7 @@ import { cronProgressOf, isBlocked, withNextRun } from '../../../../shared/model
 import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { checkLogPatterns } from '../../../../shared/model/logging/log-patterns.ts';
 import { isForcedUpdate } from '../../../../shared/model/service/force-update.ts';
+import { isDeployedByShoal } from '../../../../shared/model/service/lifecycle.ts';
 import {
   explicitReplicas,
   replicasOf,
@@ -23,6 +24,13 @@ import {
 } from '../../../../shared/model/service/replicas.ts';
 import { canaryRulesOf } from '../../../../shared/model/service/rollout-labels.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
+import { isScratchTarget, storageOf } from '../../../../shared/model/volume/classify.ts';
+import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import {
+  asKeptMount,
+  keepingMounts,
+  taskSpecOf,
+} from '../../../../shared/model/volume/kept-mounts.ts';
 import { messageFields } from '../../../../shared/reasons/write.ts';
 import {
   invalid,
@@ -174,6 +182,7 @@ export async function updateService(
       ...(!options.rollback && withoutRetriedRuns(store, stored, counted.spec)),
       ...automaticOrderOf(counted.spec, stored.spec),
       ...scopedHostsOf(counted.spec, stored, options.inScope),
+      ...keptMountsAfter(stored, counted.spec),
     },
     counted,
     options.rollback,
@@ -234,6 +243,18 @@ export async function removeService(
       ? notFound('service', reference)
       : error;
   });
+}
+
+/** `docker stack deploy` removes the names that a deployment of Shoal has given to anonymous volumes. The slots keep those volumes. */
+function keptMountsAfter(stored: Service, next: ServiceSpec): Pick<Service, 'keptMounts'> {
+  if (!isDeployedByShoal(stored.spec?.labels ?? {}) || isDeployedByShoal(next.labels)) return {};
+  const named = (taskSpecOf(stored)?.container?.mounts ?? []).filter(
+    (mount) =>
+      isAnonymousVolumeName(mount.source) &&
+      storageOf(mount).kind === 'volume' &&
+      !isScratchTarget(mount.target),
+  );
+  return { keptMounts: keepingMounts(stored, named.map(asKeptMount)).keptMounts };
 }
 
 /** Marks a service that gets its first HTTP route. A service that already has a route keeps its default order. */

@@ -1,4 +1,5 @@
 // The operator's choices among the copies of a volume or a host path.
+
 import {
   CopyStart,
   CopyState,
@@ -12,6 +13,7 @@ import {
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
+import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { precondition } from '../../../model/errors.ts';
 import { isDown, isLeaving, meets } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
@@ -79,7 +81,7 @@ export function useCopy(
         draft.merge(other, copy, 'abandon');
     }
     for (const service of separate) recallReplica(view, draft, service, volume, node, place);
-    const names = users.flatMap(({ spec, ...one }) => slotData({ ...one, spec }, spec?.task, 1));
+    const names = users.flatMap((one) => slotData(one, taskSpecOf(one), 1));
     for (const name of new Set(names.map((one) => one.name)))
       for (const one of draft.current(name)) abandonLeft(draft, one);
     return draft.update(copy);
@@ -213,7 +215,7 @@ function separateUsers(view: ReadView, volume: string): Service[] {
   return isOwned
     ? []
     : [...view.all('service')].filter((service) =>
-        slotData(service, service.spec?.task, 1).some(
+        slotData(service, taskSpecOf(service), 1).some(
           ({ name, sharing }) => name === volume && sharing !== 'one',
         ),
       );
@@ -221,7 +223,7 @@ function separateUsers(view: ReadView, volume: string): Service[] {
 
 function usersOfName(view: ReadView, volume: string): Service[] {
   return [...view.all('service')].filter((service) =>
-    slotData(service, service.spec?.task, 1).some(
+    slotData(service, taskSpecOf(service), 1).some(
       ({ name, isOfSlot }) => name === volume && !isOfSlot,
     ),
   );
@@ -288,7 +290,7 @@ function recallReplica(
     ?.bindings.find((one) => one.service === name && tasks.some(({ slot }) => slot === one.slot));
   const slot =
     joined?.slot ?? tasks.toSorted((a, b) => rank(a) - rank(b) || a.slot - b.slot)[0]?.slot ?? 1;
-  for (const data of slotData(service, service.spec.task, slot)) {
+  for (const data of slotData(service, taskSpecOf(service), slot)) {
     if (data.sharing === 'one') continue;
     const previous = draft.current(data.name).find((one) => isBoundTo(one, name, slot));
     const copy = draft.bind(adoptedCopy(view, draft, data.name, place, [service]), {

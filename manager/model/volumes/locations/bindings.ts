@@ -1,4 +1,5 @@
 // Decides which copy a slot uses. That is the copy to which it is bound, unless it has to join another one.
+
 import {
   CopyStart,
   type Service,
@@ -11,6 +12,7 @@ import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { hasChosenSeparateCopies, sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
 import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
+import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { holdsNothing } from '../../../../shared/volumes/holds-nothing.ts';
 import { labelFilterKey } from '../../../store/indexes.ts';
 import { isDown, isDrained, isLeaving } from '../../nodes/node-state.ts';
@@ -97,7 +99,7 @@ export function usersOf(
 ): Readonly<{ service: Service; data: SlotData }>[] {
   return servicesOf(view, copy).flatMap((service) => {
     const slot = copy.bindings.find((one) => one.service === nameOf(service))?.slot || 1;
-    const data = slotData(service, service.spec?.task, slot).find(
+    const data = slotData(service, taskSpecOf(service), slot).find(
       (one) => one.name === copy.volume,
     );
     return data ? { service, data } : [];
@@ -137,7 +139,7 @@ export function isSpread(view: LocationView, service: Service): boolean {
     (copy.bindings.some((one) => one.service === nameOf(service) && one.slot > 0) ||
       heirsOf(view, service, copy).length > 0) &&
     !isUnwritten(view, copy);
-  return slotData(service, spec?.task, 1).some(
+  return slotData(service, taskSpecOf(service), 1).some(
     ({ name, sharing, isOfSlot, isScratch }) =>
       sharing !== 'separate' &&
       !isOfSlot &&
@@ -287,7 +289,7 @@ function homeOfSlot(
   slot: number,
   except: string,
 ): string | undefined {
-  return slotData(service, service.spec?.task, slot)
+  return slotData(service, taskSpecOf(service), slot)
     .filter(({ name, isScratch }) => name !== except && !isScratch)
     .flatMap((data) => {
       const [only, second] = currentCopies(view, data.name);

@@ -1,4 +1,5 @@
 // The records that bind a volume set to a node, and the state of their moves.
+
 import {
   CopyStart,
   MovePhase,
@@ -9,6 +10,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { phaseOf } from '../../../../shared/maintenance/plan.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
+import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { mountsDerivedVolume } from '../../../../shared/model/volume/unwritten.ts';
 import type { Reason } from '../../../../shared/reasons/codes.ts';
 import { moveReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
@@ -26,7 +28,7 @@ export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean
   if (node === undefined || phaseOf(node.maintenance) !== 'moving') return false;
   const [member, other] = set.members;
   if (member === undefined || other !== undefined) return false;
-  if (!mountsDerivedVolume(member.service.spec?.task)) return false;
+  if (!mountsDerivedVolume(taskSpecOf(member.service))) return false;
   if (set.locations.some(({ move }) => move?.phase === MovePhase.STOPPING)) return true;
   const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
   return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));

@@ -1,5 +1,7 @@
 // Lists the current copies that one service uses.
+
 import type { Service, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { oneCopyText } from '../../../../shared/model/volume/one-copy-text.ts';
 import { isLoose, isSpread, nameOf } from './bindings.ts';
 import { byId, type LocationView } from './copies.ts';
@@ -28,7 +30,7 @@ export function copiesOfService(view: LocationView, service: Service): ServiceCo
     slot > 0 && (running.has(slot) || running.size === 0 || slot <= (slotCount(service.spec) ?? 0));
   return copies.sort(byId).flatMap((copy) => {
     const slots = copy.bindings.flatMap((one) => (one.service === name ? one.slot : []));
-    const data = slotData(service, service.spec?.task, slots[0] || 1).find(
+    const data = slotData(service, taskSpecOf(service), slots[0] || 1).find(
       (one) => one.name === copy.volume,
     );
     if (data === undefined) return [];

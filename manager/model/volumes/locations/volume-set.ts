@@ -1,4 +1,5 @@
 // Finds the slots and the copies that have to be on one node.
+
 import {
   type Service,
   type Task,
@@ -8,6 +9,7 @@ import {
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
+import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import {
   canRunOn,
   copyOf,
@@ -147,7 +149,7 @@ export function nodeOfCopy(view: LocationView, name: string, volume: string): st
     ? firstCopy(view, [service], copies)
     : copies.find(({ bindings }) => bindings.some((one) => one.service === name));
   const data =
-    service && slotData(service, service.spec?.task, 1).find((one) => one.name === volume);
+    service && slotData(service, taskSpecOf(service), 1).find((one) => one.name === volume);
   return (own ?? (service && data && copyOf(view, service, 1, data)))?.nodeId;
 }
 
@@ -201,7 +203,7 @@ function slotOf(view: LocationView, service: Service, slot: number, added?: Task
   const tasks = [...view.tasksOfService(service.id)].filter((task) => dataSlotOf(task) === slot);
   // A task that an update has not replaced yet can mount other volumes.
   const specs = new Set([
-    service.spec?.task,
+    taskSpecOf(service),
     added?.spec,
     ...tasks.filter(isActive).map(({ spec }) => spec),
   ]);

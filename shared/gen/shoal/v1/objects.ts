@@ -943,7 +943,19 @@ export interface Service {
     | SpecWarnings
     | undefined;
   /** Absent if no user with a scope has added a host name to the routes of `spec` or `previous_spec`. */
-  scopedHosts?: ScopedHosts | undefined;
+  scopedHosts?:
+    | ScopedHosts
+    | undefined;
+  /** Absent until a task has written to an anonymous volume, or to a `VOLUME` of its image that `spec` does not mount. */
+  keptMounts?: KeptMounts | undefined;
+}
+
+/**
+ * The mounts that tasks get in addition to those of their service's spec, or in place of its anonymous volumes. Each source
+ * contains the slot.
+ */
+export interface KeptMounts {
+  mounts: Mount[];
 }
 
 /** The host names that users with a scope have routed. Those users can control the aliases of the names' DNS-01 challenges. */
@@ -1394,6 +1406,17 @@ export interface WrittenVolume {
   name: string;
   /** Empty if the volume has no record. */
   copyId: string;
+  /** Set if the node has named an anonymous volume after its slot, until a later task mounts it. */
+  origin?: VolumeOrigin | undefined;
+}
+
+/** The task that has written to an anonymous volume. */
+export interface VolumeOrigin {
+  taskId: string;
+  /** The path in the container. */
+  target: string;
+  /** True for a `VOLUME` of the image that the task's spec does not list. */
+  isOfImage: boolean;
 }
 
 /** The host paths of a node that are on file servers, such as NFS. The longest entry that contains a path applies to it. */
@@ -2687,6 +2710,8 @@ export interface ReleaseService {
   runsOnce: boolean;
   /** If true, the service is removed only after the other services are ready. */
   isDeferred: boolean;
+  /** Those of the service when the release removed it. The service gets them back if this release or a rollback creates it again. */
+  keptMounts?: KeptMounts | undefined;
 }
 
 /** A dependency. `service` is changed once the service `on` has reached the state `until`. */
@@ -9291,6 +9316,7 @@ function createBaseService(): Service {
     hold: undefined,
     warnings: undefined,
     scopedHosts: undefined,
+    keptMounts: undefined,
   };
 }
 
@@ -9370,6 +9396,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.scopedHosts !== undefined) {
       ScopedHosts.encode(message.scopedHosts, writer.uint32(490).fork()).join();
+    }
+    if (message.keptMounts !== undefined) {
+      KeptMounts.encode(message.keptMounts, writer.uint32(498).fork()).join();
     }
     return writer;
   },
@@ -9587,6 +9616,14 @@ export const Service: MessageFns<Service> = {
             message.scopedHosts = ScopedHosts.decode(reader, reader.uint32());
             continue;
           }
+          case 62: {
+            if (tag !== 498) {
+              break;
+            }
+
+            message.keptMounts = KeptMounts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9655,6 +9692,64 @@ export const Service: MessageFns<Service> = {
     message.scopedHosts = (object.scopedHosts !== undefined && object.scopedHosts !== null)
       ? ScopedHosts.fromPartial(object.scopedHosts)
       : undefined;
+    message.keptMounts = (object.keptMounts !== undefined && object.keptMounts !== null)
+      ? KeptMounts.fromPartial(object.keptMounts)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseKeptMounts(): KeptMounts {
+  return { mounts: [] };
+}
+
+export const KeptMounts: MessageFns<KeptMounts> = {
+  encode(message: KeptMounts, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.mounts) {
+      Mount.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptMounts {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptMounts();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.mounts.push(Mount.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<KeptMounts>): KeptMounts {
+    return KeptMounts.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<KeptMounts>): KeptMounts {
+    const message = createBaseKeptMounts();
+    message.mounts = object.mounts?.map((e) => Mount.fromPartial(e)) || [];
     return message;
   },
 };
@@ -13200,7 +13295,7 @@ export const WrittenVolumes: MessageFns<WrittenVolumes> = {
 };
 
 function createBaseWrittenVolume(): WrittenVolume {
-  return { name: "", copyId: "" };
+  return { name: "", copyId: "", origin: undefined };
 }
 
 export const WrittenVolume: MessageFns<WrittenVolume> = {
@@ -13210,6 +13305,9 @@ export const WrittenVolume: MessageFns<WrittenVolume> = {
     }
     if (message.copyId !== "") {
       writer.uint32(18).string(message.copyId);
+    }
+    if (message.origin !== undefined) {
+      VolumeOrigin.encode(message.origin, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -13243,6 +13341,14 @@ export const WrittenVolume: MessageFns<WrittenVolume> = {
             message.copyId = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.origin = VolumeOrigin.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -13262,6 +13368,88 @@ export const WrittenVolume: MessageFns<WrittenVolume> = {
     const message = createBaseWrittenVolume();
     message.name = object.name ?? "";
     message.copyId = object.copyId ?? "";
+    message.origin = (object.origin !== undefined && object.origin !== null)
+      ? VolumeOrigin.fromPartial(object.origin)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseVolumeOrigin(): VolumeOrigin {
+  return { taskId: "", target: "", isOfImage: false };
+}
+
+export const VolumeOrigin: MessageFns<VolumeOrigin> = {
+  encode(message: VolumeOrigin, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.taskId !== "") {
+      writer.uint32(10).string(message.taskId);
+    }
+    if (message.target !== "") {
+      writer.uint32(18).string(message.target);
+    }
+    if (message.isOfImage !== false) {
+      writer.uint32(24).bool(message.isOfImage);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): VolumeOrigin {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseVolumeOrigin();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isOfImage = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<VolumeOrigin>): VolumeOrigin {
+    return VolumeOrigin.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<VolumeOrigin>): VolumeOrigin {
+    const message = createBaseVolumeOrigin();
+    message.taskId = object.taskId ?? "";
+    message.target = object.target ?? "";
+    message.isOfImage = object.isOfImage ?? false;
     return message;
   },
 };
@@ -24071,6 +24259,7 @@ function createBaseReleaseService(): ReleaseService {
     isWatched: false,
     runsOnce: false,
     isDeferred: false,
+    keptMounts: undefined,
   };
 }
 
@@ -24105,6 +24294,9 @@ export const ReleaseService: MessageFns<ReleaseService> = {
     }
     if (message.isDeferred !== false) {
       writer.uint32(80).bool(message.isDeferred);
+    }
+    if (message.keptMounts !== undefined) {
+      KeptMounts.encode(message.keptMounts, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -24202,6 +24394,14 @@ export const ReleaseService: MessageFns<ReleaseService> = {
             message.isDeferred = reader.bool();
             continue;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.keptMounts = KeptMounts.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -24229,6 +24429,9 @@ export const ReleaseService: MessageFns<ReleaseService> = {
     message.isWatched = object.isWatched ?? false;
     message.runsOnce = object.runsOnce ?? false;
     message.isDeferred = object.isDeferred ?? false;
+    message.keptMounts = (object.keptMounts !== undefined && object.keptMounts !== null)
+      ? KeptMounts.fromPartial(object.keptMounts)
+      : undefined;
     return message;
   },
 };

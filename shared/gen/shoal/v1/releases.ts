@@ -153,11 +153,21 @@ export interface PlanFacts {
   deniedSources: string[];
   /** The copies of the local volumes that services bring into a placement group. */
   volumeCopies: ServiceCopy[];
+  /** The kept mounts of the services. */
+  keptVolumes: KeptVolume[];
 }
 
 export interface PlanFacts_StorageEntry {
   key: string;
   value: string;
+}
+
+/** An anonymous volume or the volume of an image that the slots of a service keep, although its spec does not name it. */
+export interface KeptVolume {
+  service: string;
+  source: string;
+  target: string;
+  isOfImage: boolean;
 }
 
 /** A copy of a local volume or of a host path that a service uses, or returns to. */
@@ -1401,6 +1411,7 @@ function createBasePlanFacts(): PlanFacts {
     keptCounts: [],
     deniedSources: [],
     volumeCopies: [],
+    keptVolumes: [],
   };
 }
 
@@ -1429,6 +1440,9 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     }
     for (const v of message.volumeCopies) {
       ServiceCopy.encode(v!, writer.uint32(66).fork()).join();
+    }
+    for (const v of message.keptVolumes) {
+      KeptVolume.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -1513,6 +1527,14 @@ export const PlanFacts: MessageFns<PlanFacts> = {
             message.volumeCopies.push(ServiceCopy.decode(reader, reader.uint32()));
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.keptVolumes.push(KeptVolume.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1548,6 +1570,7 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     message.keptCounts = object.keptCounts?.map((e) => e) || [];
     message.deniedSources = object.deniedSources?.map((e) => e) || [];
     message.volumeCopies = object.volumeCopies?.map((e) => ServiceCopy.fromPartial(e)) || [];
+    message.keptVolumes = object.keptVolumes?.map((e) => KeptVolume.fromPartial(e)) || [];
     return message;
   },
 };
@@ -1615,6 +1638,97 @@ export const PlanFacts_StorageEntry: MessageFns<PlanFacts_StorageEntry> = {
     const message = createBasePlanFacts_StorageEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseKeptVolume(): KeptVolume {
+  return { service: "", source: "", target: "", isOfImage: false };
+}
+
+export const KeptVolume: MessageFns<KeptVolume> = {
+  encode(message: KeptVolume, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.source !== "") {
+      writer.uint32(18).string(message.source);
+    }
+    if (message.target !== "") {
+      writer.uint32(26).string(message.target);
+    }
+    if (message.isOfImage !== false) {
+      writer.uint32(32).bool(message.isOfImage);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptVolume {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptVolume();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.source = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isOfImage = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<KeptVolume>): KeptVolume {
+    return KeptVolume.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<KeptVolume>): KeptVolume {
+    const message = createBaseKeptVolume();
+    message.service = object.service ?? "";
+    message.source = object.source ?? "";
+    message.target = object.target ?? "";
+    message.isOfImage = object.isOfImage ?? false;
     return message;
   },
 };

@@ -97,7 +97,7 @@ test.serial(
   async (t) => {
     const db = { image: 'postgres:17' };
     build = undefined;
-    t.regex((await deploy('limited', { db })).stderr, /limited_db: cannot read its image/);
+    t.is((await deploy('limited', { db })).code, 0);
     const created = specOf('limited_db');
     build = 'a';
     const refused = await deploy('limited', { db });

@@ -404,20 +404,6 @@ test.serial('the CLI renames several members of a group only with --allow-downti
   t.deepEqual(await refusalsOf(engine, both, { allowDowntime: true }), []);
 });
 
-test.serial(
-  "an edit warns before it deletes the data of an image's VOLUME that has no volume",
-  async (t) => {
-    const image = `late@sha256:${'2'.repeat(64)}`;
-    const file = `services: {db: {image: "${image}", environment: {A: one}, ${FAST}}}`;
-    await editStack(engine, 'late', () => sourceWith(file));
-    const { declaredVolumes } = host.images;
-    t.teardown(() => void Object.assign(host.images, { declaredVolumes }));
-    host.images.declaredVolumes = async () => ['/data'];
-    const { notes } = await editStack(engine, 'late', replacing('A: one', 'A: two'));
-    t.regex(notes.join(), /late_db has no volume for the VOLUME \/data/);
-  },
-);
-
 test.serial('an edit does not stop a service with data for an image that nobody has', async (t) => {
   const file = `services:
   db: {image: "db:1", volumes: ["rows:/data"], environment: {A: one}, ${FAST}}

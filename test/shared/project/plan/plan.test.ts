@@ -243,6 +243,21 @@ const DESTRUCTIVE: readonly Case[] = [
     /secret shop_key /,
     { rotatedSecrets: new Set([OLD_KEY]) },
   ],
+  [
+    'a renamed service',
+    db(['image:/data']),
+    { pg: { volumes: ['image2:/data'] } },
+    ['service-renamed', 'data-left'],
+    /data of shop_db in volume shop_anon-db-data-0a1b2c3d-1/,
+  ],
+  [
+    'a renamed service without --prune',
+    db(['image:/data']),
+    { ...db(['image:/data']), pg: { volumes: ['image2:/data'] } },
+    ['service-renamed'],
+    undefined,
+    { leftOver: ['shop_db'] },
+  ],
 ];
 
 const SURPRISING: readonly Case[] = [
@@ -319,21 +334,6 @@ const SURPRISING: readonly Case[] = [
     { ...db(['/data']), ...web({}) },
     web({}),
     ['anonymous-volume-dropped'],
-  ],
-  [
-    'a renamed service',
-    db(['image:/data']),
-    { pg: { volumes: ['image2:/data'] } },
-    ['service-renamed', 'data-left'],
-    /data of shop_db in volume shop_anon-db-data-0a1b2c3d-1/,
-  ],
-  [
-    'a renamed service without --prune',
-    db(['image:/data']),
-    { ...db(['image:/data']), pg: { volumes: ['image2:/data'] } },
-    ['service-renamed'],
-    undefined,
-    { leftOver: ['shop_db'] },
   ],
   ["a volume over the container's files", db([]), DATA, ['path-covered'], /shoal cp/],
   [

@@ -8,6 +8,7 @@ import { stackOf } from '../../../support/compose.ts';
 const specsOf = (image: string) => stackOf({ services: { web: { image } } }).services;
 const TRANSITION = specTransition(specsOf('web:1'), specsOf('web:2'));
 const TASK = {
+  Spec: {},
   DesiredState: 'running',
   Status: { State: 'running', Timestamp: '2027-01-01', ContainerStatus: { ContainerID: 'c' } },
 };

@@ -387,7 +387,9 @@ test('an anonymous volume of a single replica keeps its data, also after scaling
 
   const several = await resolve(scaled);
   t.deepEqual(several.mounts, ['/db']);
-  t.regex(several.notes.join(), /starts empty in every new task/);
+  t.deepEqual(several.notes, []);
+  const global = await resolve({ web: { volumes: ['/db'], deploy: { mode: 'global' } } });
+  t.regex(global.notes.join(), /starts empty in every new task/);
   const held = await resolve(mounting('/db'), { meaningOf: () => 'swarm' });
   t.deepEqual(held.mounts, ['/db']);
 });

@@ -1,13 +1,8 @@
 import test from 'ava';
 import { EngineError } from '../../../../cli/engine/io/engine.ts';
-import { chooseMeanings } from '../../../../cli/stack/load/meanings.ts';
 import type { ServiceSpecJson } from '../../../../shared/docker/api/service-spec.ts';
 import { anonymousVolumeSource } from '../../../../shared/model/volume/derived-volumes.ts';
-import {
-  ALL_COMPOSE,
-  type MeaningOf,
-  withMeaning,
-} from '../../../../shared/project/compose/meaning.ts';
+import { ALL_COMPOSE, type MeaningOf } from '../../../../shared/project/compose/meaning.ts';
 import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { writeStack } from '../../../../shared/project/compose/write-stack.ts';
 import { mountsOf } from '../../../../shared/project/resolve/bind-records.ts';
@@ -73,8 +68,9 @@ test("a service with an image's volume equals its Compose file", async (t) => {
   t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
 });
 
-test('services with several tasks get a warning, unless they already have the volume', async (t) => {
-  for (const deploy of [{ replicas: 2 }, { mode: 'global' }, { mode: 'replicated-job' }]) {
+test('several replicas leave the volume to their nodes unless they already have it, and other modes get a warning', async (t) => {
+  t.like(await resolve({ deploy: { replicas: 2 } }), { sources: [], notes: '' });
+  for (const deploy of [{ mode: 'global' }, { mode: 'replicated-job' }]) {
     const { sources, notes } = await resolve({ deploy });
     t.deepEqual(sources, []);
     t.regex(notes, /VOLUME \/var\/lib\/db\/data of its image starts empty in every new task/);
@@ -89,28 +85,15 @@ test('an existing service gets the volume only with the current meaning', async 
   t.deepEqual((await resolve({}, { live: held.spec })).sources, [SOURCE]);
 });
 
-test('the held changes say that accepting them deletes the current data', async (t) => {
-  const live = withMeaning(
-    (await resolve({}, { meaningOf: () => 'compose-0.3' })).spec,
-    'compose-0.3',
-  );
-  const { notes } = await chooseMeanings(
-    { stack: 'app', live: [live], acceptChanges: false },
-    async (meaningOf) => ({
-      ...readStack({ services: { db: { image: 'db:1' } } }, 'app', meaningOf),
-      services: [(await resolve({}, { live, meaningOf })).spec],
-    }),
-  );
-  t.regex(notes.join(), /app_db: the current data in the VOLUME \/var\/lib\/db\/data is deleted/);
-});
-
-test('a service keeps its volumes if its image cannot be read, and a new one gets a warning', async (t) => {
+test('a service keeps its volumes if its image cannot be read, and only a new global one gets a warning', async (t) => {
   const live = (await resolve({})).spec;
   t.like(await resolve({ image: 'db:3' }, { live }), { sources: [SOURCE], notes: '' });
-  t.regex((await resolve({ image: 'db:3' })).notes, /cannot read its image.*is unreachable/);
-  const unreadable = (await resolve({ image: 'db:3' })).spec;
-  t.is((await resolve({ image: 'db:3' }, { live: unreadable })).notes, '');
-  const unbuilt = await resolve({ image: 'db:3' }, { isUnbuilt: true });
+  t.is((await resolve({ image: 'db:3' })).notes, '');
+  const global = { image: 'db:3', deploy: { mode: 'global' } };
+  const unreadable = await resolve(global);
+  t.regex(unreadable.notes, /cannot read its image.*is unreachable/);
+  t.is((await resolve(global, { live: unreadable.spec })).notes, '');
+  const unbuilt = await resolve(global, { isUnbuilt: true });
   t.deepEqual([unbuilt.asked, unbuilt.notes], [[], '']);
 });
 
