@@ -78,6 +78,9 @@ export async function runLocalVolumes(deps: LocalVolumeDeps, signal: AbortSignal
       if (change.action === 'remove')
         for (const { id } of store.byKey('location', 'volume', object.volume))
           moves.request(id, 'now');
+      // A record that has left a set during its move still has that move, and has not performed steps of its own.
+      if (previous?.move && !object.move)
+        for (const { id } of store.byKey('location', 'state', 'moving')) moves.request(id);
       const isRequest = object.move?.isRequested === true && object.move.id !== previous?.move?.id;
       moves.request(object.id, isRequest ? 'now' : 'soon');
     } else if (change.table === 'node' && isRelevant(change)) {

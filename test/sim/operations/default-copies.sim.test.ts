@@ -78,6 +78,18 @@ test('the replicas of a renamed service wait for their separate copies', async (
   t.deepEqual(site.nodesOf('app'), [first, second]);
 });
 
+test('a volume that its service stops mounting during a move does not keep that move', async (t) => {
+  const site = await Site.open();
+  const spec = (data: string[]) => serviceSpec('web', 'web:1', { data });
+  const [home = ''] = await site.start(spec(['a', 'b']));
+  site.world.firstPassMs = 5_000;
+  await site.drain(home);
+  await site.world.run(1_000);
+  await site.update('web', () => spec(['a']));
+  await site.world.run(60_000);
+  t.deepEqual(site.world.store.byKey('location', 'state', 'moving'), []);
+});
+
 test('a drain moves a separate copy to a node without one', async (t) => {
   const site = await Site.open();
   const first = await site.startWeb({ labels: {}, replicas: 2 });

@@ -47,7 +47,7 @@ const KILLS: Trials = {
   run: (trial, code) =>
     killAt(Math.floor((trial - 1) / VICTIMS.length) - 1, at(VICTIMS, trial), code),
 };
-const MOVES: Trials = { count: 60, run: runMoveHistory };
+const MOVES: Trials = { count: 150, run: runMoveHistory };
 const RELEASE_FAULTS: Trials = {
   count: 240,
   run: (trial, code) =>
@@ -72,7 +72,7 @@ const SEPARATION = balance(
 );
 const RELIEF = balance('a node that becomes nearly full is relieved by its largest task');
 const BALANCES: Trials = { count: 20, run: (seed, code) => runBalanceHistory(seed, code) };
-const LOSSES: Trials = { count: 400, run: runLossSeed };
+const LOSSES: Trials = { count: 1_200, run: runLossSeed };
 const RELEASES: Trials = { count: 30, run: runReleaseHistory };
 
 const BUDGET = 'manager/safety/availability.ts';
@@ -176,10 +176,10 @@ const ROWS: readonly Row[] = [
   ['the forced removal of a lost node is blocked', 'manager/api/control/nodes/nodes.ts', 'const isGivenUp =', 'const isGivenUp = false &&', /forced removal/, story('a node with the label is to be removed')],
   ['the pool ignores the blockers', POOL, "blockers.of(node, 'removal')?.reason", 'undefined', /during its reboot/, story('a host of the pool becomes idle by its reboot')],
   ['the pool removes a host with a volume', POOL, 'if (node === undefined) return undefined;\n    const { items', 'if (node !== null) return undefined;\n    const { items', /with the current copy/, story('a host of the pool has only the volume of a stopped service')],
-  ['the pool keeps only recorded volumes', POOL, 'items.find(isLastCopy)', 'items.find(() => false)', /node autoscaling has deleted/, LOSSES, 43],
-  ['the answer ignores files outside of mounts', `${PROBLEMS}/server-contents.ts`, '{ readyMs, timeoutMs', '{ timeoutMs', /was not announced/, LOSSES, 35],
-  ['the answer ignores the connections to other stacks', `${PROBLEMS}/server-loss.ts`, 'atRisk.has(unitOf(other))', 'false', /has stopped with/, LOSSES, 48],
-  ['the answer ignores unreachable managers', `${PROBLEMS}/server-ties.ts`, '!isDown(node) && !silent.includes(node.id)', '!isDown(node)', /has stopped with/, LOSSES, 12],
+  ['the pool keeps only recorded volumes', POOL, 'items.find(isLastCopy)', 'items.find(() => false)', /node autoscaling has deleted/, LOSSES, 167],
+  ['the answer ignores files outside of mounts', `${PROBLEMS}/server-contents.ts`, '{ readyMs, timeoutMs', '{ timeoutMs', /was not announced/, LOSSES, 6],
+  ['the answer ignores the connections to other stacks', `${PROBLEMS}/server-loss.ts`, 'atRisk.has(unitOf(other))', 'false', /has stopped with/, LOSSES, 5],
+  ['the answer ignores unreachable managers', `${PROBLEMS}/server-ties.ts`, '!isDown(node) && !silent.includes(node.id)', '!isDown(node)', /has stopped with/, LOSSES, 56],
   ['the pool ignores the end of a drain', 'manager/operations/host-pool/step.ts', '!isDrained(seen.node)', 'false', /of an active node/, story('the operator ends the drain of a host of the pool')],
   ['the pool adds hosts for held tasks', POOL, "?.hold !== undefined) continue;", '?.hold === null) continue;', /for a held service/, story('held tasks wait beside a host pool')],
   ['a move stops a database under a step', 'manager/safety/grant.ts', 'if (user !== undefined) return', 'if (false) return', /under the running step/, story('a volume is to move during a migration')],
@@ -233,10 +233,10 @@ const ROWS: readonly Row[] = [
   ['the deadline of a drain stops a task with a volume', `${ORCHESTRATOR}/departure.ts`, '|| localTie(cluster, service, task) !== undefined', '', /stopped before/, KILLS],
   ['prefer gives up on a move', HOME, MOVING, 'isArriving', LOST, KILLS, 4],
   ['prefer gives up on an arrival', HOME, MOVING, 'move !== undefined', LOST, KILLS, 155],
-  ['the source of a move is not marked', CLEANUP, 'state === CopyState.OUTDATED ||', '', /is not marked/, KILLS],
+  ['the source of a move is not marked', CLEANUP, '(state === CopyState.OUTDATED ||', '(state !== CopyState.OUTDATED &&', /is not marked/, KILLS],
   ['an abandoned copy is not marked', CLEANUP, '|| facts.copyId === copyId', '', /is not marked/, KILLS, 119],
   ['a placement group is ignored', 'manager/model/volumes/locations/bindings.ts', 'if (group === undefined ||', 'if (true ||', /group is split|has lost writes/, KILLS],
-  ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES, 14],
+  ['follow does not wait for its node', HOME, 'policy: set.policy', "policy: 'prefer'", LOST, MOVES, 26],
   ['all moves have one copy id', 'manager/operations/local-volumes/step.ts', 'fromPartial({ id, problem', "fromPartial({ id: 'same', problem", /to settle|has lost writes/, MOVES, 2],
   // The steps of a plan
   ['the leader is upgraded first', `${PLAN}/step.ts`, 'id !== leaderId', 'id === leaderId', /precedes a follower/, plan('upgrade')],

@@ -10,6 +10,8 @@ export type Need = 'request' | 'drain' | 'split' | 'capacity';
 
 export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   const placed = placedLocations(set);
+  // A node has only one volume with a name, so the set waits until an operator has chosen among such copies.
+  if (new Set(placed.map(({ volume }) => volume)).size < placed.length) return undefined;
   if (placed.some(({ move }) => move?.isRequested)) return 'request';
   if (set.members.length === 0 || set.policy === 'require') return undefined;
   // A recovery is about to restore the data on the recorded node.

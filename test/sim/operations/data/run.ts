@@ -176,7 +176,13 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const isComplete = () =>
     session.ready(name).length >=
     (isLimited() ? 1 : (replicasOf(session.service(name)?.spec) ?? 1));
-  const choiceOf = () => REMEDY.exec(problemOf('data-unavailable')?.details?.remedy ?? '');
+  const isSplit = () =>
+    session.tasks(name).some(({ status }) => /, but (?!.*move)/.test(status?.err ?? ''));
+  const choiceOf = () => {
+    const problem =
+      problemOf('data-unavailable') ?? (isSplit() ? problemOf('copies-separate') : undefined);
+    return REMEDY.exec(problem?.details?.remedy ?? '');
+  };
   for (let choices = 0; !isComplete(); choices++) {
     await world.until(`${name} to run`, () => isComplete() || choiceOf() !== null, 400_000, 500);
     // The problem about a node that has just returned ends without a choice.

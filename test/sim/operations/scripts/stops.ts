@@ -42,7 +42,10 @@ export const STOP_STORIES = {
   },
   'a node that waits for its reboot is drained while another replica restarts': async (steps) => {
     const { world } = steps;
-    const [a = '', b = ''] = await steps.start(files());
+    // A task restarts in place for its host path, and this policy lets it leave the path in a drain.
+    const labels = { 'shoal.place-volume': 'prefer' };
+    const spec = serviceSpec('files', 'files:1', { replicas: 2, data: ['/srv/files'], labels });
+    const [a = '', b = ''] = await steps.start(spec);
     await steps.reboot(a, 5_000);
     await steps.untilPhase(a, 'moving');
     world.host(b).tasks.kill();
