@@ -86,6 +86,8 @@ const WAITS: readonly [PlaceName, 'written' | 'unwritten', Absence, boolean][] =
   ['hostPath', 'unwritten', 'down', true],
   ['hostPath', 'unwritten', 'drained', true],
   ['databaseVolume', 'unwritten', 'down', true],
+  ['anonymous', 'unwritten', 'down', false],
+  ['anonymous', 'written', 'down', true],
   ['imageVolume', 'unwritten', 'down', false],
   ['imageVolume', 'written', 'down', true],
   ['filledBind', 'unwritten', 'down', false],
@@ -94,7 +96,7 @@ const WAITS: readonly [PlaceName, 'written' | 'unwritten', Absence, boolean][] =
 ];
 
 for (const [place, state, absence, mayWait] of WAITS) {
-  test(`a task with a ${state} ${place} ${mayWait ? 'may' : 'must not'} wait for a host that is ${absence}`, (t) => {
+  test(`a task whose ${place} is ${state} ${mayWait ? 'may' : 'must not'} wait for a host that is ${absence}`, (t) => {
     const project = projectOf(service('web', 1, mount(place)));
     const before = { web: [running(1, 'h1')] };
     const written = new Set(state === 'written' ? [copyKey(mount(place), 0)] : []);

@@ -41,7 +41,7 @@ const TABLE = {
     source: inProject,
     needs: 'project-file',
   },
-  anonymous: { isShared: false, bindsFrom: 'start', source: () => '' },
+  anonymous: { isShared: false, bindsFrom: 'first-write', source: () => '' },
   imageVolume: { isShared: false, bindsFrom: 'first-write' },
   databaseVolume: { isShared: false, bindsFrom: 'start' },
   temporaryVolume: { isShared: false, bindsFrom: 'never' },
