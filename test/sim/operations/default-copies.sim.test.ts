@@ -78,16 +78,15 @@ test('the replicas of a renamed service wait for their separate copies', async (
   t.deepEqual(site.nodesOf('app'), [first, second]);
 });
 
-test('a volume that its service stops mounting during a move does not keep that move', async (t) => {
+test('replicas with their own volumes move together when they get a shared one', async (t) => {
   const site = await Site.open();
-  const spec = (data: string[]) => serviceSpec('web', 'web:1', { data });
-  const [home = ''] = await site.start(spec(['a', 'b']));
-  site.world.firstPassMs = 5_000;
-  await site.drain(home);
-  await site.world.run(1_000);
-  await site.update('web', () => spec(['a']));
+  const spec = (...data: string[]) =>
+    serviceSpec('web', 'web:1', { replicas: 3, labels: COMPOSE, data });
+  await site.start(spec('own-{{.Task.Slot}}'));
+  site.world.ledger.untracked.add('shared');
+  await site.update('web', () => spec('own-{{.Task.Slot}}', 'shared'));
   await site.world.run(60_000);
-  t.deepEqual(site.world.store.byKey('location', 'state', 'moving'), []);
+  t.deepEqual([site.nodesOf('web').length, new Set(site.nodesOf('web')).size], [3, 1]);
 });
 
 test('a drain moves a separate copy to a node without one', async (t) => {

@@ -101,12 +101,15 @@ export function hasCommonCopy(view: LocationView, service: Service): boolean {
   const tasks = [...view.tasksOfService(service.id)].filter(
     ({ desiredState }) => desiredState !== TaskState.REMOVE,
   );
-  const first = tasks.find((task) => isActive(task) && task.nodeId !== '');
+  // During an update, only the tasks of the newest version may mount the copy.
+  const [newest] = tasks
+    .filter((task) => isActive(task) && task.nodeId !== '')
+    .sort((a, b) => b.specVersion - a.specVersion);
   // A slot whose task waits or has failed counts too, because it can have another copy.
   const slots = [...new Set(tasks.map(dataSlotOf))];
   const isCommon = (copy: VolumeLocation) =>
     slots.every((slot) => slotOf(view, service, slot).copies.includes(copy));
-  return first !== undefined && tyingCopies(view, first).some(isCommon);
+  return newest !== undefined && tyingCopies(view, newest).some(isCommon);
 }
 
 /** Reports whether the constraints of a set's members exclude every node but one. */
