@@ -21,12 +21,13 @@ type Command = (session: Session) => Promise<unknown> | undefined;
 const { ACTIVE, PAUSE } = NodeAvailability;
 const unchanged = <T>(spec: T) => spec;
 
-const anyService = (it: Session) => (it.world.random.chance(0.8) ? it.database() : it.web);
+const anyService = (it: Session) =>
+  it.notesOr(it.world.random.chance(0.8) ? it.database() : it.web);
 const anyNode = ({ world }: Session) => world.random.pick(world.members).id;
 /** Prefers a node with a task, because operations on the others meet no data. */
 const dataNode = (it: Session) =>
   (it.world.random.chance(0.7) &&
-    it.nodesOf(it.world.random.chance(0.5) ? it.web : it.database())[0]) ||
+    it.nodesOf(it.notesOr(it.world.random.chance(0.5) ? it.web : it.database()))[0]) ||
   anyNode(it);
 
 function renamed(it: Session): Partial<Project> {

@@ -24,6 +24,8 @@ import { FILE_SERVER } from '../world/disk.ts';
 export const PATH_NODE = 'n3';
 export const WEB_IMAGE = 'web:1';
 export const WORKER_IMAGE = 'worker:1';
+/** This image has a `VOLUME` that no spec mounts. */
+export const NOTES_IMAGE = 'notes:1';
 export const PROXY = 'proxy';
 /** A network that no stack owns. */
 export const EXTERNAL_NETWORK = 'proxy';
@@ -73,6 +75,8 @@ export type Project = Readonly<{
   isReplicated: boolean;
   isGrouped: boolean;
   hasProxy: boolean;
+  /** The number of replicas of the service with `NOTES_IMAGE`. With 0, the file does not have it. */
+  notes: number;
   web: Web;
 }>;
 
@@ -114,6 +118,7 @@ export function drawProject(random: SeededRandom): Project {
     isReplicated: false,
     isGrouped: false,
     hasProxy: random.chance(0.25),
+    notes: random.chance(isOfDocker ? 0.6 : 0.1) ? random.between(1, 2) : 0,
     web: {
       key: 'web',
       replicas: random.pick(WEB_REPLICAS),
@@ -135,7 +140,7 @@ export function sourceIn(stack: string, source: string): string {
 
 /** Returns the services as Shoal's client sends them, or with `byDocker` as Docker's client does. */
 export function specsOf(project: Project, stack: string, byDocker = false): ServiceSpec[] {
-  const { sources, version, isBroken, isPinned, isGrouped, hasProxy, web } = project;
+  const { sources, version, isBroken, isPinned, isGrouped, hasProxy, notes, web } = project;
   const owner = { [STACK_LABEL]: stack };
   const marks = byDocker ? {} : { [LIFECYCLE_LABEL]: 'compose', [STACK_MEANING_LABEL]: 'compose' };
   const mountOf = ([target, source]: readonly [string, string]) => {
@@ -182,6 +187,7 @@ export function specsOf(project: Project, stack: string, byDocker = false): Serv
     ...(hasWorker
       ? [spec('worker', WORKER_IMAGE, { '/uploads': uploads }, { labels: shared })]
       : []),
+    ...(notes > 0 ? [spec('notes', NOTES_IMAGE, {}, { replicas: notes })] : []),
     ...(hasProxy ? [spec(PROXY, 'nginx:1', PROXY_SOURCES)] : []),
   ];
 }

@@ -55,7 +55,8 @@ export async function runDataSeed(
   const { accepts = () => true } = focus;
   while (!accepts(project) || (isUpgrading && JSON.stringify(project).includes('"/')))
     project = drawProject(random);
-  const session = new Session(world, project);
+  // The earlier format cannot store the mounts for volumes that a node has named.
+  const session = new Session(world, isUpgrading ? { ...project, notes: 0 } : project);
   session.writeChance = random.pick(WRITE_CHANCES);
   journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
   world.observers.push(recordRule(world));
@@ -115,7 +116,7 @@ async function disturb(session: Session): Promise<void> {
   // Without two of its three managers, the cluster has no leader.
   const hosts = random.chance(0.2)
     ? random.shuffled(world.managers).slice(0, 2)
-    : [world.host(session.nodesOf(service)[0] ?? random.pick(world.members).id)];
+    : [world.host(session.nodesOf(session.notesOr(service))[0] ?? random.pick(world.members).id)];
   const mustFailOver = hosts.length === 1 && isProxyFree(session);
   for (const host of hosts) {
     if (random.chance(0.5)) host.die();

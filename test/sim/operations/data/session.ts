@@ -15,6 +15,7 @@ import { storageNames } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
 import {
   isScratch,
+  NOTES_IMAGE,
   type Project,
   sourceIn,
   specsOf,
@@ -22,6 +23,7 @@ import {
   type Web,
   WORKER_IMAGE,
 } from './project.ts';
+import { UnnamedVolumes } from './unnamed-volumes.ts';
 import { sourceOf, Writes } from './writes.ts';
 
 export const STACKS = [STACK, 'staging'] as const;
@@ -42,6 +44,7 @@ export class Session extends Client {
   readonly #files = new Map<string, Project>();
   /** The releases whose plan has said that they give up data. */
   readonly #destructive = new Set<string>();
+  readonly #unnamed: UnnamedVolumes;
   #request: Request | undefined;
   #names = 0;
 
@@ -51,6 +54,7 @@ export class Session extends Client {
     this.project = project;
     this.writes = new Writes(world);
     this.uploads = new SlotData(world);
+    this.#unnamed = new UnnamedVolumes(this.uploads);
     world.ledger.write = (host, task) => this.#write(host, task);
     world.observers.push({ committed: (batch) => this.#read(batch) });
   }
@@ -69,6 +73,11 @@ export class Session extends Client {
   get web(): string {
     const names = [this.project, ...this.deployed].map(({ web }) => `${STACK}_${web.key}`);
     return names.find((name) => this.service(name)) ?? `${STACK}_web`;
+  }
+
+  /** Returns the name of the service whose image has a `VOLUME` that no spec mounts, half of the time if there is one. */
+  notesOr(other: string): string {
+    return this.project.notes > 0 && this.world.random.chance(0.5) ? `${STACK}_notes` : other;
   }
 
   sourceOf(service: string): string {
@@ -186,6 +195,7 @@ export class Session extends Client {
     const image = task.spec?.container?.image ?? '';
     const { random, lineage } = this.world;
     if (image.startsWith('postgres')) this.writes.write(host, task);
+    else if (image === NOTES_IMAGE) this.#unnamed.use(host, task, random.chance(this.writeChance));
     else if ([WEB_IMAGE, WORKER_IMAGE].includes(image))
       for (const name of storageNames(task))
         this.uploads.use(host, task, name, random.chance(this.writeChance));

@@ -79,6 +79,9 @@ export class SlotData {
   /** The names of which a spec has asked for separate copies. */
   readonly #spread = new Set<string>();
 
+  /** The binds whose separate copies `shoal status` has listed. */
+  readonly #listed = new Set<string>();
+
   constructor(world: World) {
     this.#world = world;
     world.observers.push({ committed: (batch) => this.#read(batch) });
@@ -96,11 +99,7 @@ export class SlotData {
     // A chosen copy starts another history, so that the later writes must still be stored.
     let history = isOutdated ? undefined : found;
     const slot = this.#slotOf(task, name);
-    if (!this.#started.has(`${task.id} ${name}`)) {
-      this.#started.add(`${task.id} ${name}`);
-      this.#checkStart(task, name, slot, history);
-      Object.assign(slot, { taskId: task.id, mayLeave: false });
-    }
+    if (!this.#started.has(`${task.id} ${name}`)) this.#start(task, name, history);
     if (isWriting || isOutdated) {
       history ??= this.#newHistory(host, name);
       world.lineage.append(copy);
@@ -110,6 +109,11 @@ export class SlotData {
     }
     if (slot.taskId === task.id) slot.history = history;
     if (history && !this.#choices.get(name)?.taskIds.includes(task.id)) history.isGivenUp = false;
+  }
+
+  /** Checks the start of a task that has an anonymous volume in place of the one with this name. */
+  startEmpty(task: Task, name: string): void {
+    this.#start(task, name, undefined);
   }
 
   /** Returns the nodes that have a copy with the last write of a history. */
@@ -170,12 +174,20 @@ export class SlotData {
     return [...this.#histories].flatMap((history) => {
       const { name, isGivenUp } = history;
       const users = running.filter((task) => this.#started.has(`${task.id} ${name}`));
-      if (isGivenUp || users.length === 0 || this.#isReported(name)) return [];
+      if (isGivenUp || users.length === 0 || this.#listed.has(name) || this.#isReported(name))
+        return [];
       const blind = users.filter(({ nodeId }) => !this.#isOn(nodeId, history));
       if (this.#spread.has(name))
         return (blind.length === users.length && this.#unreported.get(history)) || [];
       return blind.map((task) => `${taskName(task)} does not see the writes in ${name}`);
     });
+  }
+
+  #start(task: Task, name: string, history: History | undefined): void {
+    const slot = this.#slotOf(task, name);
+    this.#started.add(`${task.id} ${name}`);
+    this.#checkStart(task, name, slot, history);
+    Object.assign(slot, { taskId: task.id, mayLeave: false });
   }
 
   #checkStart(task: Task, name: string, slot: Slot, history: History | undefined): void {
@@ -297,7 +309,9 @@ export class SlotData {
         // A host path does not move, so the policy also leaves it in a drain.
         const isLeft = isLost || name.startsWith('/');
         if (isLeft && has(PLACE_VOLUME_LABEL, 'prefer')) history.isReleased = true;
-        if (this.#spread.has(name) && has(PLACE_COPIES_LABEL, 'one')) history.isReleased = true;
+        // The client's plan refuses to group separate copies without `--allow-destructive`.
+        const isJoined = has(PLACE_COPIES_LABEL, 'one') || PLACE_GROUP_LABEL in task.serviceLabels;
+        if (this.#spread.has(name) && isJoined) history.isReleased = true;
       }
       const isKnown =
         disk.volumes.has(name) ||
@@ -368,6 +382,10 @@ export class SlotData {
       if (table === 'service' && hasSeparateCopies(object.spec))
         for (const { source, volume } of object.spec?.task?.container?.mounts ?? [])
           this.#spread.add(volume?.driverOptions.device ?? source);
+      // A scale-down ends this problem, and the copies of the removed replicas stay on their nodes.
+      if (table === 'alert' && object.kind === 'copies-separate')
+        for (const { name } of this.#histories)
+          if (isBindVolumeName(name) && object.message.includes(name)) this.#listed.add(name);
       if (table === 'alert')
         for (const history of this.#unreported.keys())
           if (this.#isReported(history.name)) this.#unreported.delete(history);

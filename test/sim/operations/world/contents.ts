@@ -25,7 +25,11 @@ export function contentsOf({ disk, tasks }: Machine): NodeContents {
 export function writesOf(disk: Disk): Pick<NodeDescription, 'written' | 'unwritten'> {
   const checked = [...disk.volumes]
     .filter(([name, { movedTo }]) => disk.isChecked(name) && movedTo === '')
-    .map(([name, { id }]) => ({ name, copyId: id }));
+    .map(([name, { id, origin }]) => ({
+      name,
+      copyId: id,
+      ...(id === '' && origin && { origin }),
+    }));
   const written = checked.filter(({ name }) => !disk.isUnwritten(name));
   const unwritten = checked
     .filter(({ name }) => disk.isUnwritten(name))

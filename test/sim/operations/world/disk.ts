@@ -1,4 +1,8 @@
-import { CopyStart, type LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  type LocalVolumeUse,
+  type VolumeOrigin,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import {
   isAnonymousVolumeName,
   isBindVolumeName,
@@ -8,7 +12,7 @@ import {
 export const FILE_SERVER = '/mnt/nfs';
 
 /** `lastWrite` identifies the newest write that the copy contains. It is 0 for an empty copy. */
-type Copy = { id: string; lastWrite: number; movedTo: string };
+type Copy = { id: string; lastWrite: number; movedTo: string; origin?: VolumeOrigin };
 
 /** The local volumes, host paths and images of a host, with the agent's rules for copies. */
 export class Disk {

@@ -6,7 +6,12 @@ import type {
 import { agentClusterInfo, updateFor } from '../../../../manager/model/nodes/agent-cluster-info.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
-import { MeshReport, type Node, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  MeshReport,
+  type Node,
+  NodeDescription,
+  type WrittenVolume,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
@@ -263,6 +268,11 @@ export class Host implements MaintainedHost {
     this.#applySettings(node);
     const reports = this.tasks.sync();
     this.reportStorage();
+    // The managers commit the status of a task only after the report of the volume that its node has named.
+    const stored = node.description?.written?.volumes ?? [];
+    const isStored = ({ name, origin }: WrittenVolume) =>
+      !origin || stored.some((one) => one.name === name);
+    if (!(this.description.written?.volumes ?? []).every(isStored)) return;
     const releases = world.storage.releasesOf(this);
     if (this.#isReporting || reports.length + releases.length === 0) return;
     this.#isReporting = true;

@@ -115,7 +115,7 @@ function summarize({ table, object }: Change): string | undefined {
       );
     }
     case 'alert':
-      return object.kind.startsWith('data-')
+      return /^(data|copies)-/.test(object.kind)
         ? words(object.kind, object.subjectName, object.message, object.details?.remedy)
         : undefined;
     case 'release':
