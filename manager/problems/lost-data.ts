@@ -114,7 +114,7 @@ function drainedPaths(view: ReadView, set: VolumeSet): Finding | undefined {
   const names = paths.map(({ volume }) => dataText(volume)).join(' and ');
   return {
     cause: `${names} ${paths.length === 1 ? 'is' : 'are'} on ${first.nodeName}, which is drained`,
-    remedy: `run "shoal node activate ${nodeReference(view, first.nodeId)}", or ${pathChoices(view, set, paths)}${policyAdvice(view, set, first)}`,
+    remedy: `run "shoal node activate ${nodeReference(view, first.nodeId)}", or ${pathChoices(view, set, paths)}. A path that is mounted read-only keeps no task waiting${policyAdvice(view, set, first)}`,
   };
 }
 
