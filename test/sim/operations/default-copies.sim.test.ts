@@ -3,6 +3,7 @@ import test from 'ava';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { PER_NODE, Site } from './scripts/site.ts';
 import { restarted, type SpecOptions, serviceSpec } from './specs.ts';
+import { FILE_SERVER } from './world/disk.ts';
 
 const COMPOSE = { 'shoal.lifecycle': 'compose' };
 const PATH = '/srv/uploads';
@@ -159,6 +160,20 @@ test('a host path keeps its tasks through an update, a rename, a drain and an ou
   const other = first === 'n2' ? 'n1' : 'n2';
   await choose(site, 'use', PATH, other);
   t.deepEqual(site.nodes, [other]);
+});
+
+test('a host path that is found on a file server after the first start is not left behind', async (t) => {
+  const site = await Site.open();
+  const path = `${FILE_SERVER}/link`;
+  for (const host of site.world.members) host.describe({ fileServers: undefined });
+  await site.world.run(2_000);
+  const first = await site.startWeb({ labels: {}, data: [path] });
+  site.world.host(first).describe({ fileServers: { paths: [path], localPaths: [] } });
+  await site.world.run(2_000);
+  await lose(site, first);
+  const uses = site.ready('web').flatMap(({ localVolumes }) => localVolumes?.uses ?? []);
+  t.is(site.nodes.length, 1);
+  t.deepEqual([uses.filter(({ leftOn }) => leftOn !== ''), site.problem], [[], {}]);
 });
 
 test('a volume joins the host path of its service, and does not leave it', async (t) => {

@@ -8,6 +8,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isBoundTo, isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
+import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
 import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
@@ -205,7 +206,8 @@ export class CopyDraft {
   /** Writes the record of a copy that `next` has replaced. `sinceMs` is when tasks had left the copy to which they return. */
   #end(previous: VolumeLocation, ending: Ending, next: VolumeLocation, sinceMs = 0): void {
     const { volume, nodeId, nodeName, copyId } = previous;
-    if (nodeId === '') return;
+    // A path has a record if its node has reported the file server only after the first start, as for a symbolic link.
+    if (nodeId === '' || isOnFileServer(this.#view.get('node', nodeId), volume)) return;
     const sequences = this.formerOf(next).map(({ succession }) => succession?.sequence ?? 0);
     const succession = {
       currentId: next.id,

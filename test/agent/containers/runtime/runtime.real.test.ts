@@ -147,7 +147,7 @@ test.serial('an empty volume is populated from the image', async (t) => {
   t.deepEqual(await lists(volume('none', '/etc', true)), ['755']);
   t.deepEqual(await lists(volume('new', '/not/there')), ['755']);
   t.deepEqual(await lists(kept), ['own', '755']);
-  t.deepEqual(readdirSync(join(folder, 'etc')), ['_data']);
+  t.deepEqual(readdirSync(join(folder, 'etc')).sort(), ['_data', 'image-files']);
 });
 
 test.serial(
@@ -181,7 +181,7 @@ test.serial(
     t.teardown(() => execFileSync('umount', ['--lazy', source]));
     t.true((await fill()).includes('1passwd'));
     t.is(readFileSync(join(source, 'passwd'), 'utf8').split(':')[0], 'root');
-    t.deepEqual(readdirSync(join(folder, 'v')), ['_data']);
+    t.deepEqual(readdirSync(join(folder, 'v')).sort(), ['_data', 'image-files']);
   },
 );
 
