@@ -3,6 +3,7 @@
 import type { Stats } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join, posix } from 'node:path';
+import { finishAll } from '../../../../shared/async/finish-all.ts';
 import { ifNotFound } from '../../../../shared/io/if-not-found.ts';
 import { type Bases, DIRECTORY } from '../merge.ts';
 import { atPath, inDirectory, statOf } from './volume-tree.ts';
@@ -31,7 +32,9 @@ export type Search = Readonly<{
 /** A tree that exceeds one of these limits counts as changed. */
 const MAX_DEPTH = 200;
 const MAX_NEW_DIRECTORIES = 1_000;
-const STAT_BATCH = 64;
+/** Small files are compared concurrently, which saves most of the waits for Node's I/O threads. */
+const BATCH = 32;
+const MAX_BATCHED_BYTES = 256 << 10;
 
 /** Returns the names in each directory of a list of paths. */
 export function childrenOf(paths: Iterable<string>): Map<string, string[]> {
@@ -61,11 +64,20 @@ export async function hasChanged(search: Search, start = ''): Promise<boolean> {
     onDirectory?.(path, directory);
     const present = await readdir(directory);
     const names = [...new Set([...present, ...(original.children.get(path) ?? [])])];
-    for (let at = 0; at < names.length; at += STAT_BATCH) {
-      const batch = names.slice(at, at + STAT_BATCH);
-      const found = await Promise.all(batch.map((name) => statOf(join(directory, name))));
-      for (const [index, name] of batch.entries())
-        if (await visit(join(path, name), join(directory, name), found[index])) return true;
+    for (let at = 0; at < names.length; at += BATCH) {
+      const later: (() => Promise<boolean>)[] = [];
+      // All calls must have ended before the directory is closed, because its descriptor is in their paths.
+      const changes = await finishAll(
+        names.slice(at, at + BATCH).map(async (name) => {
+          const stats = await statOf(join(directory, name));
+          const compare = () => visit(join(path, name), join(directory, name), stats);
+          if (!stats || (!stats.isDirectory() && stats.size <= MAX_BATCHED_BYTES)) return compare();
+          later.push(compare);
+          return false;
+        }),
+      );
+      if (changes.includes(true)) return true;
+      for (const compare of later) if (await compare()) return true;
     }
     return false;
   };

@@ -222,7 +222,7 @@ export class HostContents {
       return isDataPath(storage.name) ? this.#pathContent(storage.name, users) : 'disposable';
     if (storage.kind === 'foreign') return isGlobal ? 'disposable' : 'unknown';
     if (storage.kind !== 'volume') return 'disposable';
-    const isUnwritten = await this.#deps.unwritten.isUnwritten(volume);
+    const isUnwritten = await this.#deps.unwritten.isUnwritten(volume, { trustsWatch: true });
     return isUnwritten ? emptyContent(users) : this.#directoryContent(mountpoint, users);
   }
 

@@ -61,10 +61,14 @@ export class UnwrittenVolumes implements WriteTracker {
     return this.#report;
   }
 
-  /** Checks a volume now. A volume that cannot be read counts as written. */
-  async isUnwritten(volume: Volume): Promise<boolean> {
+  /**
+   * Checks a volume now. A volume that cannot be read counts as written. With `trustsWatch`, a watched volume that has had no
+   * event is not searched, so a recent write to a mapped file can be missed.
+   */
+  async isUnwritten(volume: Volume, { trustsWatch = false } = {}): Promise<boolean> {
     if (!canBeUnwritten(volume)) return false;
     const [check] = await this.#track([volume]);
+    if (trustsWatch && check?.isQuiet) return true;
     return (await check?.search()) ?? false;
   }
 

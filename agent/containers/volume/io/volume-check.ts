@@ -67,6 +67,12 @@ export class VolumeCheck {
     return this.#state === 'unwritten' && this.#lacksWatches ? 'unknown' : this.#state;
   }
 
+  /** True if the volume is watched and unwritten, and no change waits for its check. */
+  get isQuiet(): boolean {
+    const isBusy = this.#eventTimer || this.#queuedSearch || this.#searches.busy;
+    return this.#watch !== undefined && this.state === 'unwritten' && !isBusy;
+  }
+
   get record(): WriteRecord {
     return this.#record;
   }

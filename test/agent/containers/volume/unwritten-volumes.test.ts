@@ -175,6 +175,17 @@ test('a directory that is created or replaced later is watched too', async (t) =
   await reaches([], [volume]);
 });
 
+test('a check that trusts the watch notices a write before the report does', async (t) => {
+  const node = await volumeNode(t);
+  const volume = await node.volumes.ensure(anonymous(1), OF_IMAGE);
+  await follow(t, node.unwritten).reaches([volume]);
+  t.true(await node.unwritten.isUnwritten(volume, { trustsWatch: true }));
+  write(volume.mountpoint, 'rows');
+  // The event loop delivers the event before it has finished reading the list.
+  const [listed = volume] = await node.volumes.listRecorded();
+  t.false(await node.unwritten.isUnwritten(listed, { trustsWatch: true }));
+});
+
 test('a volume stays written after it was emptied and the daemon has restarted', async (t) => {
   const node = await volumeNode(t);
   const volume = await node.volumes.ensure(anonymous(1), OF_IMAGE);
