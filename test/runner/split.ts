@@ -35,6 +35,8 @@ export const NIGHTLY = [
   'test/e2e/migration-snapshot.test.ts',
   // test/shared/migrations/format-3, and the transfers in upgrade.test.ts.
   'test/e2e/upgrade-copies.test.ts',
+  // The unit tests of unwritten-volumes.ts, volume-reporter.ts and stored-description.ts, and the simulations of data.
+  'test/e2e/unwritten-volumes.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
   // provision.test.ts and mesh.test.ts, which use the same site.
