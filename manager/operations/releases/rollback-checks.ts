@@ -1,4 +1,5 @@
 // Checks that the nodes and the data of an earlier spec are still there, before a rollback stops anything.
+
 import {
   type Node,
   NodeAvailability,
@@ -7,6 +8,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
 import { isBoundTo } from '../../../shared/model/volume/copy-records.ts';
+import { keptMountsOf, withKeptMounts } from '../../../shared/model/volume/kept-mounts.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { replacesTasks } from '../../model/services/spec-change.ts';
 import { hostnameOf } from '../../model/volumes/claims.ts';
@@ -16,7 +18,7 @@ import { handoversOf, undeclaredSharing, unreachableWriter } from '../../safety/
 import type { ReadView } from '../../store/types.ts';
 import { secondServerRefusals } from './data-checks.ts';
 import { type Entry, type Refusal, refusalOf, transitionsOf } from './plan.ts';
-import { type FoundSources, regainedSources } from './sources.ts';
+import { type FoundSources, localSources, regainedSources } from './sources.ts';
 
 export type ReturnRules = Readonly<{
   found: FoundSources;
@@ -53,6 +55,11 @@ export function returnRefusals(
     const stopsTasks = live?.spec
       ? replacesTasks(live.spec, spec) && view.taskCounts(live.id, undefined).running > 0
       : takers.has(name) && !rules.isUndo;
+    // A kept mount can take the place of a volume that the spec names.
+    const mounted = localSources({
+      ...spec,
+      task: withKeptMounts(spec.task, live && keptMountsOf(live)),
+    });
     const reasons = [
       unrestoredMount(view, spec, live),
       sharing &&
@@ -62,7 +69,7 @@ export function returnRefusals(
         ? 'no node that meets its placement constraints is up and active: see "shoal node ls"'
         : undefined,
       ...regainedSources(live?.spec, spec)
-        .filter((source) => !rules.filled?.includes(source))
+        .filter((source) => !rules.filled?.includes(source) && mounted.includes(source))
         .map((source) => sourceProblem(view, spec, source, nodes, rules)),
     ];
     const reason = reasons.find((one) => one !== undefined);

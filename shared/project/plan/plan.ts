@@ -33,7 +33,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...writerFindings(transition, facts),
     ...databaseSettingFindings(transition, facts),
     ...settingFindings(transition, facts),
-    ...overwrittenChanges(transition, facts),
+    ...overwrittenChanges(counted, facts),
     ...(facts.unchecked ?? []).map((fact): Finding => ({ code: 'unchecked', ...fact })),
     ...ordinary,
     ...oneCopyFindings(transition, facts),

@@ -103,14 +103,23 @@ export class VolumeCopies {
    * one stays anonymous while `isInUse`, and is set aside afterwards. Returns undefined if it stays anonymous.
    */
   keepForSlot(volume: Volume, wanted: SlotVolume, isInUse: boolean): Promise<Volume | undefined> {
-    const { volumes, isClaimed, isUnwritten } = this.#deps;
+    const { volumes, isUnwritten } = this.#deps;
     const { name } = wanted;
     return this.#locks.run(name, async () => {
       const present = await volumes.recorded(name);
-      const isBusy = isClaimed?.(name) || (await this.usersOf(name)).some(isRunning);
+      const users = await this.usersOf(name);
+      // The next task can be in preparation, and its volume is not known to be unwritten while it gets the image's files.
+      const isNew = ({ createdAtMs, origin, wasMoved }: Volume) =>
+        createdAtMs >= volume.createdAtMs &&
+        !origin &&
+        !wasMoved &&
+        users.every(({ state }) => state.status === 'created');
       const givesWay = async (other: Volume) =>
-        isOutdated(other) || (isInUse && other.copyId === undefined) || isUnwritten?.(other);
-      if (present === undefined || (!isBusy && (await givesWay(present)))) {
+        isOutdated(other) ||
+        isNew(other) ||
+        (isInUse && other.copyId === undefined) ||
+        isUnwritten?.(other);
+      if (present === undefined || (!users.some(isRunning) && (await givesWay(present)))) {
         // A task that is prepared with an unwritten copy gets this volume instead.
         const copyId = present && !isOutdated(present) ? present.copyId : undefined;
         if (present && copyId) await volumes.mark(present, { copyId: undefined });

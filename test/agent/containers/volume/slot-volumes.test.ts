@@ -131,6 +131,15 @@ test('a prepared task gets the last writes of its predecessor', async (t) => {
   t.like(await volumes.get(NAME), { copyId: 'c1' });
 });
 
+test("a task that is still getting its image's files does not hide those last writes", async (t) => {
+  const { start, files } = setUp(t);
+  const [old, next] = [await start('last'), await start('of the image', NAME)];
+  next.set('created');
+  old.set('exited');
+  await old.keep();
+  t.deepEqual((await files())[NAME], ['last']);
+});
+
 test('only a replicated service keeps its volumes, and none at a directory for scratch files', (t) => {
   const cases: [string, Partial<Task>, boolean][] = [
     ['/uploads', {}, true],

@@ -39,6 +39,15 @@ test('a rename is refused, with the flags that copy the data', (t) => {
   t.is(refusalOf([...web, ...site], { leftOver, inactiveProfiles }), '');
 });
 
+test("a kept volume is no change of someone else's", (t) => {
+  const [before, after] = [viewsOf({ web: {} }), viewsOf({ web: { volumes: ['/data'] } })];
+  const earlierSpecs = before.map((spec) => ({ spec }));
+  const codes = planChanges({ before, after }, { keptVolumes, earlierSpecs }).map(
+    ({ code }) => code,
+  );
+  t.deepEqual(codes, ['service-updated']);
+});
+
 test('the plan treats the volumes that nodes have kept like those in the file', (t) => {
   const web = { web: {} };
   const built = (key: string) => ({ [key]: { image: `shop-${key}:0123456789ab` } });
