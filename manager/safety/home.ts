@@ -18,16 +18,20 @@ import { reasonText } from '../../shared/reasons/text.ts';
 import { isDown, isLeaving } from '../model/nodes/node-state.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { isLoose, isScratch, policyOf } from '../model/volumes/locations/bindings.ts';
-import type { LocationView } from '../model/volumes/locations/copies.ts';
-import { boundCopy, isUnwritten, isWritten } from '../model/volumes/locations/copies.ts';
+import {
+  boundCopy,
+  isUnwritten,
+  isWritten,
+  type LocationView,
+  tasksBySlot,
+} from '../model/volumes/locations/copies.ts';
 import {
   hostPathsOf,
   leavesForReboot,
   moveProgress,
   placedLocations,
 } from '../model/volumes/locations/placed.ts';
-import type { SlotData } from '../model/volumes/locations/slot-volumes.ts';
-import { dataSlotOf, slotData } from '../model/volumes/locations/slot-volumes.ts';
+import { dataSlotOf, type SlotData, slotData } from '../model/volumes/locations/slot-volumes.ts';
 import {
   activeTasks,
   isActive,
@@ -130,7 +134,7 @@ function hasOtherCopy(view: LocationView, service: Service, task: Task, data: Sl
   if (isHostPath(data.name) && isLoose(view, copy)) return copy.start === CopyStart.ADOPT;
   if (data.sharing === 'one') return true;
   // The task serves until its replacement on the other node does, and a step does not have the slot's binding.
-  const isHandedOver = [...view.tasksOfService(service.id)].some(
+  const isHandedOver = (tasksBySlot(view, service.id).get(dataSlotOf(task)) ?? []).some(
     (other) => other.slot === task.slot && other.nodeId === copy.nodeId && isActive(other),
   );
   return !isHandedOver && !isPreStart(task) && !canStayApart(view, service, data, copy);

@@ -12,6 +12,7 @@ import {
 import { TaskScan } from '../../model/loop/task-scan.ts';
 import { recordAssignment } from '../../model/volumes/locations/assignment.ts';
 import { CopyDraft } from '../../model/volumes/locations/records.ts';
+import { dataSlotOf, slotData } from '../../model/volumes/locations/slot-volumes.ts';
 import { taskStatusAction, updateAction } from '../../store/tables.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import type { Account, AccountSource } from './account.ts';
@@ -284,6 +285,11 @@ class Scheduler implements LoopBody, AccountSource {
     return { ...group, settledTasks };
   }
 
+  #dataNamesOf(task: Task): string[] {
+    const service = this.#deps.store.get('service', task.serviceId);
+    return service ? slotData(service, task.spec, dataSlotOf(task)).map(({ name }) => name) : [];
+  }
+
   /** Places queued groups until the round has reached one of its limits. `more` is true if groups are left. */
   #placeBatch(): { taken: Map<Group, WaitingGroup>; decisions: Decision[]; more: boolean } {
     const [mirror, planner] = [this.#mirror, this.#planner];
@@ -308,6 +314,14 @@ class Scheduler implements LoopBody, AccountSource {
         }
         const [first, ...others] = [...waiting.tasks.values()].sort(bySlot).slice(0, left);
         if (first === undefined) continue;
+        // Building a group reads its whole set, so the tasks that cannot be assigned in this round are skipped first.
+        const names = this.#dataNamesOf(first);
+        const isBusy = (name: string) =>
+          (assignedSets.get(name) ?? first.serviceId) !== first.serviceId;
+        if (names.some(isBusy) || (names.length > 0 && bindings >= ROUND_COPIES)) {
+          more = true;
+          continue;
+        }
         const whole = this.#groupOf([first, ...others]);
         const keys = setKeys(whole);
         const owner = ownerOf(whole);

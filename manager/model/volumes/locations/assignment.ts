@@ -25,7 +25,7 @@ import {
   policyOf,
   replicaUsers,
 } from './bindings.ts';
-import { boundCopy, currentCopies, type LocationView } from './copies.ts';
+import { boundCopy, currentCopies, type LocationView, tasksBySlot } from './copies.ts';
 import { expectsData } from './identity.ts';
 import { placedLocations } from './placed.ts';
 import type { CopyDraft, Place } from './records.ts';
@@ -209,8 +209,8 @@ function follow(
 /** Reports whether a slot exists, or returns when its service is scaled up from zero. */
 function hasSlot(view: LocationView, name: string, slot: number): boolean {
   const service = slot > 0 ? view.byName('service', name) : undefined;
-  const slots = [...view.tasksOfService(service?.id ?? '')].map(dataSlotOf);
-  return service !== undefined && (slots.length === 0 || slots.includes(slot));
+  const slots = service && tasksBySlot(view, service.id);
+  return slots !== undefined && (slots.size === 0 || slots.has(slot));
 }
 
 /** Returns a copy that no slot uses, for a slot without one. Slots that are added together get different copies. */
@@ -221,16 +221,19 @@ function idleCopyFor(
   { name, sharing }: SlotData,
 ): VolumeLocation | undefined {
   if (sharing === 'one') return undefined;
-  const slots = new Set([...view.tasksOfService(service.id)].filter(isActive).map(dataSlotOf));
+  const slots = tasksBySlot(view, service.id);
+  const isInUse = (one: number) => slots.get(one)?.some(isActive) === true;
   const isIdle = ({ bindings, nodeId }: VolumeLocation) =>
-    view.get('node', nodeId) !== undefined &&
-    !bindings.some((one) => one.service === nameOf(service) && slots.has(one.slot));
+    !bindings.some((one) => one.service === nameOf(service) && isInUse(one.slot)) &&
+    view.get('node', nodeId) !== undefined;
   const lowest = ({ bindings }: VolumeLocation) =>
     Math.min(Number.MAX_SAFE_INTEGER, ...bindings.flatMap((one) => one.slot || []));
   const idle = currentCopies(view, name)
     .filter(isIdle)
     .sort((a, b) => lowest(a) - lowest(b));
   if (idle.length === 0) return undefined;
-  const earlier = [...slots].filter((one) => one < slot && !boundCopy(view, service, one, name));
+  const earlier = [...slots.keys()].filter(
+    (one) => one < slot && isInUse(one) && !boundCopy(view, service, one, name),
+  );
   return idle[earlier.length];
 }

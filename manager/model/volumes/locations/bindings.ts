@@ -10,13 +10,14 @@ import { meetsConstraints, parseConstraints } from '../../../../shared/model/ser
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { hasChosenSeparateCopies, sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
-import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
+import { boundServices, isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
 import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
 import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { holdsNothing } from '../../../../shared/volumes/holds-nothing.ts';
 import { labelFilterKey } from '../../../store/indexes.ts';
 import { isDown, isDrained, isLeaving } from '../../nodes/node-state.ts';
 import { placementOf } from '../../services/placement-labels.ts';
+import { cachedPerCommit } from './cached.ts';
 import {
   boundCopy,
   byId,
@@ -25,6 +26,7 @@ import {
   isWritten,
   type LocationView,
   servicesOf,
+  writtenCopies,
 } from './copies.ts';
 import {
   hasOneSlot,
@@ -50,7 +52,7 @@ export function copyOf(
     // An operator's choice stays until a task has started with it.
     const isChosen = own?.start === CopyStart.ADOPT || own?.start === CopyStart.EMPTY;
     if (own && (isChosen || own.isArriving || !isUnwritten(view, own))) return own;
-    const written = copies.filter((one) => isWritten(view, one));
+    const written = writtenCopies(view, data.name);
     return firstCopy(view, [service], written) ?? joinedCopy(view, service, written) ?? own;
   }
   const peers = peersOf(view, service);
@@ -66,7 +68,7 @@ export function copyOf(
  * Reports whether a copy only attracts the tasks of its slots, which can also start elsewhere. Such a copy belongs to no
  * set, and no drain moves it.
  */
-export function isLoose(view: LocationView, copy: VolumeLocation): boolean {
+export const isLoose = cachedPerCommit((view: LocationView, copy: VolumeLocation): boolean => {
   const { volume, nodeId, move, predatesDrain } = copy;
   const node = view.get('node', nodeId);
   if (move !== undefined) return false;
@@ -90,7 +92,7 @@ export function isLoose(view: LocationView, copy: VolumeLocation): boolean {
       );
     })
   );
-}
+});
 
 /** Returns the existing services that are bound to a copy and still mount it. */
 export function usersOf(
@@ -132,7 +134,7 @@ export function isSpare(view: LocationView, copy: VolumeLocation): boolean {
 }
 
 /** Reports whether the replicas of a service have data in several copies of one name, although they default to one copy. */
-export function isSpread(view: LocationView, service: Service): boolean {
+export const isSpread = cachedPerCommit((view: LocationView, service: Service): boolean => {
   const { spec } = service;
   if (hasOneSlot(spec) || sharesOneCopy(spec?.labels)) return false;
   const isUsed = (copy: VolumeLocation) =>
@@ -148,7 +150,7 @@ export function isSpread(view: LocationView, service: Service): boolean {
         (copy) => isUsed(copy) && (sharing === 'one' || isWritten(view, copy)),
       ).length > 1,
   );
-}
+});
 
 /** Returns the services of a service's placement group, including the service itself. One with several copies cannot join. */
 export function peersOf(view: LocationView, service: Service): Service[] {
@@ -222,8 +224,15 @@ function ownCopy(
 ): VolumeLocation | undefined {
   const bound = boundCopy(view, service, slot, name);
   if (bound !== undefined || isScratch) return bound;
-  return currentCopies(view, name).find((copy) => heirsOf(view, service, copy).includes(slot));
+  return copiesOfRemoved(view, name).find((copy) => heirsOf(view, service, copy).includes(slot));
 }
+
+/** Returns the current copies of a name to which a removed service is still bound. */
+const copiesOfRemoved = cachedPerCommit((view: LocationView, name: string) =>
+  currentCopies(view, name).filter((copy) =>
+    boundServices(copy).some((one) => !view.byName('service', one)),
+  ),
+);
 
 /**
  * Returns the slots of a new service that inherit a copy with data from the same slots of a removed one. The replicas of a

@@ -3,6 +3,7 @@ import {
   CopyStart,
   type Node,
   type Service,
+  type Task,
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
@@ -10,7 +11,6 @@ import { databaseOf } from '../../../../shared/model/service/database-of.ts';
 import {
   awaitsNode,
   boundServices,
-  isBoundTo,
   isLeftCopy,
   leftCopiesAmong,
 } from '../../../../shared/model/volume/copy-records.ts';
@@ -20,18 +20,29 @@ import {
 } from '../../../../shared/model/volume/derived-volumes.ts';
 import { isWrittenOn, unwrittenOn } from '../../../../shared/model/volume/unwritten.ts';
 import type { ReadView } from '../../../store/types.ts';
+import { cachedPerCommit } from './cached.ts';
+import { dataSlotOf } from './slot-volumes.ts';
 
 export type LocationView = Pick<
   ReadView,
-  'get' | 'all' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
+  'index' | 'get' | 'all' | 'count' | 'byKey' | 'byName' | 'tasksOfNode' | 'tasksOfService'
 >;
 
-type View = Pick<LocationView, 'get' | 'byKey' | 'byName'>;
+type View = Pick<LocationView, 'index' | 'get' | 'byKey' | 'byName'>;
 
 /** Returns the current copies of a volume or a host path, sorted by id. */
-export function currentCopies(view: View, name: string): VolumeLocation[] {
-  return view.byKey('location', 'volume', name).toSorted(byId);
-}
+export const currentCopies = cachedPerCommit(
+  (view: View, name: string): readonly VolumeLocation[] =>
+    view.byKey('location', 'volume', name).toSorted(byId),
+);
+
+/** Returns the current copies of a name by the slots that are bound to them, as `SERVICE/SLOT`. */
+const copiesBySlot = cachedPerCommit((view: View, name: string) => {
+  const found = new Map<string, VolumeLocation>();
+  for (const copy of currentCopies(view, name))
+    for (const { service, slot } of copy.bindings) found.set(`${service}/${slot}`, copy);
+  return found;
+});
 
 /** Returns the copies that a current copy has replaced, in any state. */
 export function formerCopies(view: View, { id }: Pick<VolumeLocation, 'id'>): VolumeLocation[] {
@@ -55,9 +66,14 @@ export function boundCopy(
   slot: number,
   name: string,
 ): VolumeLocation | undefined {
-  const user = service.spec?.name ?? '';
-  return view.byKey('location', 'volume', name).find((copy) => isBoundTo(copy, user, slot));
+  return copiesBySlot(view, name).get(`${service.spec?.name}/${slot}`);
 }
+
+/** Returns the tasks of a service by the slot whose data they use. */
+export const tasksBySlot = cachedPerCommit(
+  (view: LocationView, serviceId: string): ReadonlyMap<number, readonly Task[]> =>
+    Map.groupBy(view.tasksOfService(serviceId), dataSlotOf),
+);
 
 /** Returns the existing services that are bound to a copy. */
 export function servicesOf(view: View, copy: VolumeLocation): Service[] {
@@ -96,6 +112,12 @@ export function isUnused(view: View, copy: VolumeLocation): boolean {
 export function isWritten(view: View, { nodeId, volume, copyId }: VolumeLocation): boolean {
   return isWrittenOn(view.get('node', nodeId), volume, copyId);
 }
+
+/** Returns the current copies of a name to which a task has written. */
+export const writtenCopies = cachedPerCommit(
+  (view: View, name: string): readonly VolumeLocation[] =>
+    currentCopies(view, name).filter((copy) => isWritten(view, copy)),
+);
 
 export function byId(a: Readonly<{ id: string }>, b: Readonly<{ id: string }>): number {
   return a.id < b.id ? -1 : 1;

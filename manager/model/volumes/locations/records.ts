@@ -40,6 +40,8 @@ export class CopyDraft {
   readonly #nowMs: number;
   /** A removed record is undefined. */
   readonly #changed = new Map<string, VolumeLocation | undefined>();
+  /** The copies of each name that was read or changed, sorted by id. */
+  readonly #byName = new Map<string, readonly VolumeLocation[]>();
 
   /** `nowMs` is the time at which copies are abandoned. */
   constructor(view: LocationView, nowMs = 0) {
@@ -66,12 +68,11 @@ export class CopyDraft {
   }
 
   /** Returns the copies with a name in any state, sorted by id. */
-  all(volume: string): VolumeLocation[] {
-    const stored = this.#view.byKey('location', 'name', volume);
-    return [
-      ...stored.filter(({ id }) => !this.#changed.has(id)),
-      ...[...this.#changed.values()].flatMap((one) => (one?.volume === volume ? one : [])),
-    ].sort(byId);
+  all(volume: string): readonly VolumeLocation[] {
+    const all =
+      this.#byName.get(volume) ?? this.#view.byKey('location', 'name', volume).toSorted(byId);
+    this.#byName.set(volume, all);
+    return all;
   }
 
   current(volume: string): VolumeLocation[] {
@@ -80,7 +81,7 @@ export class CopyDraft {
 
   /** Returns the current copy of a node. */
   on(volume: string, nodeId: string): VolumeLocation | undefined {
-    return this.current(volume).find((one) => one.nodeId === nodeId);
+    return this.all(volume).find((one) => one.nodeId === nodeId && isCurrentCopy(one));
   }
 
   /** Returns the copies that a current copy has replaced. */
@@ -91,7 +92,7 @@ export class CopyDraft {
   /** Writes a record. Without `change`, the write only makes the transaction conflict with other writes of the record. */
   update(copy: VolumeLocation, change: Partial<VolumeLocation> = {}): VolumeLocation {
     const next = { ...(this.get(copy.id) ?? copy), ...change };
-    this.#changed.set(next.id, next);
+    this.#set(next.id, next);
     return next;
   }
 
@@ -170,7 +171,7 @@ export class CopyDraft {
       const succession = Succession.fromPartial({ ...former.succession, currentId: into.id });
       this.update(former, { succession });
     }
-    this.#changed.set(copy.id, undefined);
+    this.#set(copy.id, undefined);
     this.#end(previous, ending, this.update(into));
   }
 
@@ -179,11 +180,11 @@ export class CopyDraft {
     const { state, succession, volume, nodeId } = former;
     const next = stateAfter(state, event);
     if (next === state) return;
-    this.#changed.set(former.id, undefined);
+    this.#set(former.id, undefined);
     // The record of the current copy takes the place of one that returns.
     if (next === 'removed' || next === CopyState.CURRENT) return;
     if (next !== CopyState.ABANDONED) {
-      this.#changed.set(former.id, { ...former, state: next });
+      this.#set(former.id, { ...former, state: next });
       return;
     }
     const { currentId = '', sinceMs = 0 } = succession ?? {};
@@ -191,16 +192,16 @@ export class CopyDraft {
     const id = `abandoned:${volume}:${nodeId}:${untilMs}`;
     const { nodeName } = former;
     const fields = { id, volume, nodeId, nodeName, succession: { currentId, untilMs, sinceMs } };
-    this.#changed.set(id, VolumeLocation.fromPartial({ ...fields, state: next }));
+    this.#set(id, VolumeLocation.fromPartial({ ...fields, state: next }));
     const abandoned = this.all(volume)
       .filter((one) => one.state === next && one.succession?.currentId === currentId)
       .sort((a, b) => (b.succession?.untilMs ?? 0) - (a.succession?.untilMs ?? 0));
-    for (const old of abandoned.slice(MAX_ABANDONED)) this.#changed.set(old.id, undefined);
+    for (const old of abandoned.slice(MAX_ABANDONED)) this.#set(old.id, undefined);
   }
 
   /** Removes the record of a copy, with those of the copies that it has replaced. No data is deleted. */
   forget(copy: VolumeLocation): void {
-    for (const { id } of [copy, ...this.formerOf(copy)]) this.#changed.set(id, undefined);
+    for (const { id } of [copy, ...this.formerOf(copy)]) this.#set(id, undefined);
   }
 
   /** Writes the record of a copy that `next` has replaced. `sinceMs` is when tasks had left the copy to which they return. */
@@ -222,6 +223,16 @@ export class CopyDraft {
     const former = this.get(id);
     const isLost = isDown(this.#view.get('node', nodeId)) && !isUnwritten(this.#view, previous);
     if (former !== undefined && isLost) this.apply(former, 'holds-data');
+  }
+
+  /** Stores a record in the draft, or removes it. */
+  #set(id: string, copy: VolumeLocation | undefined): void {
+    const volume = (copy ?? this.get(id))?.volume;
+    if (volume !== undefined) {
+      const others = this.all(volume).filter((one) => one.id !== id);
+      this.#byName.set(volume, copy ? [...others, copy].sort(byId) : others);
+    }
+    this.#changed.set(id, copy);
   }
 
   #returnTo(volume: string, nodeId: string): void {

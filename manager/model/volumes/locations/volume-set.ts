@@ -20,7 +20,15 @@ import {
   policyOf,
   usersOf,
 } from './bindings.ts';
-import { boundCopy, byId, currentCopies, type LocationView, servicesOf } from './copies.ts';
+import { cachedPerCommit } from './cached.ts';
+import {
+  boundCopy,
+  byId,
+  currentCopies,
+  type LocationView,
+  servicesOf,
+  tasksBySlot,
+} from './copies.ts';
 import {
   dataSlotOf,
   hasDataMounts,
@@ -67,24 +75,28 @@ export function setOfLocation(view: LocationView, location: VolumeLocation): Vol
 }
 
 /** Returns the slots that a copy ties to its node. */
-export function mounters(view: LocationView, location: VolumeLocation): Slot[] {
-  if (isLoose(view, location)) return [];
-  const isShared = (service: Service) =>
-    usersOf(view, location).some(
-      (one) => one.service === service && one.data.sharing !== 'separate' && !one.data.isOfSlot,
-    );
-  const boundSlots = (service: Service) =>
-    location.bindings
-      .filter((one) => one.service === nameOf(service) && one.slot > 0)
-      .map(({ slot }) => slotOf(view, service, slot))
-      .filter(
-        ({ slot, tasks }) =>
-          tasks.length > 0 || slot <= (slotCount(service.spec) ?? 0) || isIdle(view, service),
+export const mounters = cachedPerCommit(
+  (view: LocationView, location: VolumeLocation): readonly Slot[] => {
+    if (isLoose(view, location)) return [];
+    const isShared = (service: Service) =>
+      usersOf(view, location).some(
+        (one) => one.service === service && one.data.sharing !== 'separate' && !one.data.isOfSlot,
       );
-  return servicesOf(view, location)
-    .flatMap((service) => (isShared(service) ? slotsOf(view, service) : boundSlots(service)))
-    .filter(({ copies }) => copies.some(({ id }) => id === location.id));
-}
+    const boundSlots = (service: Service) =>
+      location.bindings
+        .filter((one) => one.service === nameOf(service) && one.slot > 0)
+        .map(({ slot }) => slotOf(view, service, slot))
+        .filter(
+          ({ slot, tasks }) =>
+            tasks.length > 0 ||
+            slot <= (slotCount(service.spec) ?? 0) ||
+            tasksBySlot(view, service.id).size === 0,
+        );
+    return servicesOf(view, location)
+      .flatMap((service) => (isShared(service) ? slotsOf(view, service) : boundSlots(service)))
+      .filter(({ copies }) => copies.some(({ id }) => id === location.id));
+  },
+);
 
 /** Returns the copies that tie a task to its node. */
 export function tyingCopies(view: LocationView, task: Task): VolumeLocation[] {
@@ -193,17 +205,13 @@ function closure(
 }
 
 /** Returns the slots that have tasks, or else the first one. */
-function slotsOf(view: LocationView, service: Service): Slot[] {
-  const slots = new Set([...view.tasksOfService(service.id)].map(dataSlotOf));
-  return (slots.size === 0 ? [1] : [...slots]).map((slot) => slotOf(view, service, slot));
-}
-
-function isIdle(view: LocationView, { id }: Service): boolean {
-  return Iterator.from(view.tasksOfService(id)).next().done === true;
-}
+const slotsOf = cachedPerCommit((view: LocationView, service: Service): readonly Slot[] => {
+  const slots = [...tasksBySlot(view, service.id).keys()];
+  return (slots.length === 0 ? [1] : slots).map((slot) => slotOf(view, service, slot));
+});
 
 function slotOf(view: LocationView, service: Service, slot: number, added?: Task): Slot {
-  const tasks = [...view.tasksOfService(service.id)].filter((task) => dataSlotOf(task) === slot);
+  const tasks = tasksBySlot(view, service.id).get(slot) ?? [];
   // A task that an update has not replaced yet can mount other volumes.
   const specs = new Set([
     taskSpecOf(service),
