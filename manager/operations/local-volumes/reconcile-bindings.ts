@@ -21,7 +21,7 @@ import { isActive } from '../../model/volumes/locations/volume-set.ts';
 import { canStayApart } from '../../safety/home.ts';
 import type { ReadView } from '../../store/types.ts';
 
-/** `tasks` are all tasks of the service. */
+/** Binds the running and waiting tasks of a service, and frees the copies of removed slots. `tasks` are all of its tasks. */
 export function reconcileBindings(
   view: ReadView,
   draft: CopyDraft,
@@ -37,7 +37,12 @@ export function reconcileBindings(
   const slots = Map.groupBy(tasks, dataSlotOf);
   for (const [slot, ofSlot] of slots)
     reconcileSlot(view, draft, service, slot, ofSlot.filter(isActive));
-  if (slots.size >= (slotCount(service.spec) || Number.POSITIVE_INFINITY))
+  // After a scale to zero, the binding of a removed slot leads a new one to its data.
+  const isUndecided = (task: Task) => isActive(task) && task.nodeId === '' && !task.status?.err;
+  if (
+    slots.size >= (slotCount(service.spec) || Number.POSITIVE_INFINITY) &&
+    !tasks.some(isUndecided)
+  )
     freeRemovedSlots(view, draft, service, new Set(slots.keys()));
 }
 

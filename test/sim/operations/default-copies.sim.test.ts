@@ -90,6 +90,23 @@ test('replicas with their own volumes move together when they get a shared one',
   t.deepEqual([site.nodesOf('web').length, new Set(site.nodesOf('web')).size], [3, 1]);
 });
 
+test('replicas that return from zero with other numbers wait for their separate copies', async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ labels: {}, replicas: 3 });
+  const [first, second = '', third = ''] = site.nodes;
+  // A scale-down removes the slot that has no running task.
+  await lose(site, second);
+  await scale(site, 2);
+  await repair(site, second);
+  t.deepEqual(site.nodes, [first, third]);
+  await scale(site, 0);
+  await lose(site, third);
+  await scale(site, 2);
+  t.deepEqual(site.nodes, [first]);
+  await repair(site, third);
+  t.deepEqual(site.nodes, [first, third]);
+});
+
 test('a drain moves a separate copy to a node without one', async (t) => {
   const site = await Site.open();
   const first = await site.startWeb({ labels: {}, replicas: 2 });

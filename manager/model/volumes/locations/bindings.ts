@@ -26,6 +26,7 @@ import {
   isWritten,
   type LocationView,
   servicesOf,
+  tasksBySlot,
   writtenCopies,
 } from './copies.ts';
 import {
@@ -224,7 +225,50 @@ function ownCopy(
 ): VolumeLocation | undefined {
   const bound = boundCopy(view, service, slot, name);
   if (bound !== undefined || isScratch) return bound;
+  return inheritedCopy(view, service, slot, name) ?? renumberedCopy(view, service, slot, name);
+}
+
+function inheritedCopy(
+  view: LocationView,
+  service: Service,
+  slot: number,
+  name: string,
+): VolumeLocation | undefined {
   return copiesOfRemoved(view, name).find((copy) => heirsOf(view, service, copy).includes(slot));
+}
+
+/**
+ * Returns the copy that a slot takes over from one with a higher number. A scale-down can leave gaps, and the slots are numbered
+ * from 1 again after a scale to zero or a rename.
+ */
+function renumberedCopy(
+  view: LocationView,
+  service: Service,
+  slot: number,
+  name: string,
+): VolumeLocation | undefined {
+  const count = slotCount(service.spec) ?? 0;
+  if (slot > count || runsOnOneNode(service.spec)) return undefined;
+  const isOwn = (user: string) =>
+    user === nameOf(service) || (isNew(service) && !view.byName('service', user));
+  const isVacated = (copy: VolumeLocation) => {
+    const slots = copy.bindings.filter((one) => one.slot > 0 && isOwn(one.service));
+    return (
+      slots.length > 0 &&
+      slots.every((one) => one.slot > count && !hasWantedTask(view, service, one.slot)) &&
+      canInherit(view, service, copy)
+    );
+  };
+  const vacated = currentCopies(view, name).filter(isVacated);
+  if (vacated.length === 0) return undefined;
+  const earlier = Array.from({ length: slot - 1 }, (_, at) => at + 1).filter(
+    (one) => !boundCopy(view, service, one, name) && !inheritedCopy(view, service, one, name),
+  );
+  return ranked(view, vacated)[earlier.length];
+}
+
+function hasWantedTask(view: LocationView, { id }: Service, slot: number): boolean {
+  return (tasksBySlot(view, id).get(slot) ?? []).some(({ desiredState }) => isWanted(desiredState));
 }
 
 /** Returns the current copies of a name to which a removed service is still bound. */
@@ -239,15 +283,33 @@ const copiesOfRemoved = cachedPerCommit((view: LocationView, name: string) =>
  * renamed service thereby keep their separate copies. A replica that is added later inherits none.
  */
 function heirsOf(view: LocationView, service: Service, copy: VolumeLocation): number[] {
-  if (service.previousSpec !== undefined) return [];
   const orphans = copy.bindings.filter(
-    (one) => one.slot > 0 && !view.byName('service', one.service),
+    (one) => inheritsSlot(service, one.slot) && !view.byName('service', one.service),
   );
+  return orphans.length > 0 && canInherit(view, service, copy)
+    ? orphans.map(({ slot }) => slot)
+    : [];
+}
+
+/** Reports whether a slot of a service inherits the binding that a removed service has for the same slot. */
+export function inheritsSlot(service: Service, slot: number): boolean {
+  const { spec } = service;
+  return isNew(service) && slot > 0 && slot <= (slotCount(spec) ?? 0) && !runsOnOneNode(spec);
+}
+
+function isNew({ previousSpec }: Service): boolean {
+  return previousSpec === undefined;
+}
+
+/** Reports whether a copy has data, and is on a node that a service can use. */
+function canInherit(view: LocationView, service: Service, copy: VolumeLocation): boolean {
   const node = view.get('node', copy.nodeId);
-  if (orphans.length === 0 || node === undefined || runsOnOneNode(service.spec)) return [];
-  const hasData = !isUnwritten(view, copy) && !holdsNothing(node, copy.volume);
-  if (!hasData || !canRunOn(view, service, node.id)) return [];
-  return orphans.flatMap(({ slot }) => (slot <= (slotCount(service.spec) ?? 0) ? slot : []));
+  return (
+    node !== undefined &&
+    !isUnwritten(view, copy) &&
+    !holdsNothing(node, copy.volume) &&
+    canRunOn(view, service, node.id)
+  );
 }
 
 /**

@@ -12,6 +12,7 @@ import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts'
 import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
 import { hostnameOf } from '../claims.ts';
+import { inheritsSlot } from './bindings.ts';
 import { byId, isUnused, isUnwritten, type LocationView } from './copies.ts';
 import { type CopyEvent, stateAfter } from './transitions.ts';
 
@@ -107,18 +108,32 @@ export class CopyDraft {
     return this.update(VolumeLocation.fromPartial({ id, volume, nodeId, nodeName, copyId, start }));
   }
 
-  /** Binds a slot to a copy, and ends its binding to any other copy. The services that were removed lose their bindings. */
+  /**
+   * Binds a slot to a copy, and ends its binding to any other copy. The services that were removed lose their bindings, except
+   * for those that another slot has yet to inherit.
+   */
   bind(copy: VolumeLocation, { service, slot }: SlotBinding): VolumeLocation {
     for (const other of slot === 0 ? [] : this.current(copy.volume)) {
-      if (other.id === copy.id || !isBoundTo(other, service, slot)) continue;
-      const bindings = other.bindings.filter((one) => one.service !== service || one.slot !== slot);
+      if (other.id === copy.id || !isBoundTo(other, service)) continue;
+      const bindings = other.bindings.filter(
+        (one) => one.slot !== slot || (one.service !== service && this.#isKept(one.service, other)),
+      );
+      if (bindings.length === other.bindings.length) continue;
       const isLast = bindings.every((one) => one.service !== service);
       this.update(other, { bindings: isLast ? [...bindings, { service, slot: 0 }] : bindings });
     }
     const latest = this.update(copy);
     if (isBoundTo(latest, service, slot || undefined)) return latest;
+    const heir = this.#view.byName('service', service);
+    const isAwaited = (other: number) =>
+      other !== slot &&
+      heir !== undefined &&
+      inheritsSlot(heir, other) &&
+      !this.current(copy.volume).some((one) => isBoundTo(one, service, other));
     const kept = latest.bindings.filter((one) =>
-      one.service === service ? one.slot !== 0 : this.#isKept(one.service, latest),
+      one.service === service
+        ? one.slot !== 0
+        : this.#isKept(one.service, latest) || isAwaited(one.slot),
     );
     return this.update(copy, { bindings: [...kept, { service, slot }] });
   }
