@@ -74,7 +74,9 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
     return { kind: 'wait', reason: `${here}, but ${there}${note}` };
   }
   const node = view.get('node', nodeId);
-  const ignoresDrain = move?.isInUse === true && isLeaving(node) && !isCordoned(node);
+  // A task that restarted on the drained node would get a copy back that the operator has given up.
+  const isGivenUp = set.locations.some((copy) => copy.nodeId === '');
+  const ignoresDrain = move?.isInUse === true && isLeaving(node) && !isCordoned(node) && !isGivenUp;
   // An unwritten volume, such as a shipped configuration file, is not why the set has to run there.
   const data = [first, ...others].find((copy) => !isUnwritten(view, copy)) ?? first;
   const why = `${dataText(data.volume)} is on ${hostnameOf(view, nodeId)}`;

@@ -1,6 +1,7 @@
 // What happens to data under default settings, one scenario each. The oracle checks the records after every commit.
 import test from 'ava';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { leftDataCause } from '../../../shared/model/volume/left-data.ts';
 import { PER_NODE, Site } from './scripts/site.ts';
 import { restarted, type SpecOptions, serviceSpec } from './specs.ts';
 import { FILE_SERVER } from './world/disk.ts';
@@ -123,6 +124,41 @@ test('a replica stays on a drained node if every other node has a separate copy'
   t.is(own, first);
   await choose(site, 'use', 'uploads', second, first);
   t.deepEqual([site.nodes[0], site.problem], [second, {}]);
+});
+
+test('a replica leaves a drained node once each of its separate copies is given up', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {}, replicas: 3, data: ['uploads', 'other'] });
+  await site.drainNode(first);
+  await choose(site, 'empty', 'uploads', '', first);
+  t.is(site.nodes.length, 2);
+  await choose(site, 'empty', 'other', '', first);
+  t.deepEqual([site.nodes.length, site.nodes.includes(first), site.problem], [3, false, {}]);
+});
+
+test("a replica that joins another one's copy leaves its other volume behind", async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ labels: {}, replicas: 2, data: ['uploads', 'other'] });
+  const [first = '', second = ''] = site.nodes;
+  await choose(site, 'use', 'uploads', second, first);
+  t.deepEqual(site.nodes, [second, second]);
+  t.like(site.problem, { cause: leftDataCause('other', first) });
+  await choose(site, 'use', 'other', second);
+  t.deepEqual([site.nodes, site.problem], [[second, second], {}]);
+});
+
+test('two copies with the same name never move to one node', async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ labels: {}, replicas: 2, data: ['uploads', 'other'] });
+  const before = site.nodes;
+  const third = ['n0', 'n1', 'n2'].find((id) => !before.includes(id)) ?? '';
+  await site.update('web', (spec) => ({ ...spec, labels: COMPOSE }));
+  await choose(site, 'use', 'uploads', third);
+  t.deepEqual(site.world.store.byKey('location', 'state', 'moving'), []);
+  t.deepEqual(site.holdersOf('other'), before.toSorted());
+  await choose(site, 'use', 'other', third);
+  await site.world.run(10_000);
+  t.deepEqual(site.nodes, [third, third]);
 });
 
 test('a drain gives up a separate copy that is empty', async (t) => {

@@ -6,6 +6,7 @@ import {
   type Node,
   NodeAvailability,
   type Service,
+  type SlotBinding,
   type Task,
   TaskState,
   type VolumeLocation,
@@ -17,6 +18,7 @@ import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { precondition } from '../../../model/errors.ts';
 import { isDown, isLeaving, meets } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
+import { rebind } from '../../../model/volumes/locations/assignment.ts';
 import { isSpread, nameOf, usersOf } from '../../../model/volumes/locations/bindings.ts';
 import { boundCopy, currentCopies } from '../../../model/volumes/locations/copies.ts';
 import type { CopyDraft, Place } from '../../../model/volumes/locations/records.ts';
@@ -62,30 +64,12 @@ export function useCopy(
   choice: Choice,
   node: Node,
 ): VolumeLocation {
-  const { volume, copyId, fromNode } = choice;
+  const { volume, copyId } = choice;
   const place = { nodeId: node.id, copyId, start: CopyStart.ADOPT };
   const separate = separateUsers(view, volume);
   const spread = usersOfName(view, volume).filter((service) => isSpread(view, service));
-  if (separate.length > 0 || spread.length > 0) {
-    const moving = currentCopies(view, volume).find(({ move }) => move?.toNodeId);
-    if (moving !== undefined && !isDown(view.get('node', moving.nodeId)))
-      throw precondition(`volume ${volume} is being moved: wait until that has ended`);
-    const users = [...separate, ...spread];
-    const source = fromNode === '' ? undefined : selectedCopy(view, choice);
-    const copy = adoptedCopy(view, draft, volume, place, users);
-    for (const other of draft.current(volume)) {
-      const isJoined = source
-        ? other.id === source.id
-        : spread.some((one) => isBoundTo(other, nameOf(one)));
-      if (other.id !== copy.id && (isJoined || isGivenUp(view, other)))
-        draft.merge(other, copy, 'abandon');
-    }
-    for (const service of separate) recallReplica(view, draft, service, volume, node, place);
-    const names = users.flatMap((one) => slotData(one, taskSpecOf(one), 1));
-    for (const name of new Set(names.map((one) => one.name)))
-      for (const one of draft.current(name)) abandonLeft(draft, one);
-    return draft.update(copy);
-  }
+  if (separate.length > 0 || spread.length > 0)
+    return useOneOfSeveral(view, draft, choice, node, { separate, spread });
   const location = selectedCopy(view, choice);
   if (location === undefined) return draft.create(volume, place);
   const set = setOfLocation(view, location);
@@ -107,6 +91,56 @@ export function useCopy(
     abandonLeft(draft, draft.update(one));
   }
   return draft.update(location);
+}
+
+/** Chooses a copy for services that have several. Those in `spread` default to one copy, so all their replicas join it. */
+function useOneOfSeveral(
+  view: ReadView,
+  draft: CopyDraft,
+  choice: Choice,
+  node: Node,
+  { separate, spread }: Readonly<Record<'separate' | 'spread', readonly Service[]>>,
+): VolumeLocation {
+  const { volume, copyId, fromNode } = choice;
+  const moving = currentCopies(view, volume).find(({ move }) => move?.toNodeId);
+  if (moving !== undefined && !isDown(view.get('node', moving.nodeId)))
+    throw precondition(`volume ${volume} is being moved: wait until that has ended`);
+  const place = { nodeId: node.id, copyId, start: CopyStart.ADOPT };
+  const users = [...separate, ...spread];
+  const source = fromNode === '' ? undefined : selectedCopy(view, choice);
+  const copy = adoptedCopy(view, draft, volume, place, users);
+  const isJoined = (other: VolumeLocation) =>
+    source ? other.id === source.id : spread.some((one) => isBoundTo(other, nameOf(one)));
+  const givenUp = draft
+    .current(volume)
+    .filter((other) => other.id !== copy.id && (isJoined(other) || isGivenUp(view, other)));
+  for (const other of givenUp) draft.merge(other, copy, 'abandon');
+  for (const service of separate) recallReplica(view, draft, service, volume, node, place);
+  const names = users.flatMap((one) => slotData(one, taskSpecOf(one), 1));
+  for (const name of new Set(names.map((one) => one.name)))
+    for (const one of draft.current(name)) abandonLeft(draft, one);
+  for (const binding of givenUp.flatMap(({ bindings }) => bindings))
+    joinOtherCopies(view, draft, binding, node);
+  return draft.update(copy);
+}
+
+/**
+ * Binds a slot that changes its node to the copies of its other volumes there, because its own cannot move in their place.
+ * The operator has not chosen for those volumes, so the slot's copies are reported as left behind.
+ */
+function joinOtherCopies(
+  view: ReadView,
+  draft: CopyDraft,
+  { service: name, slot }: SlotBinding,
+  node: Node,
+): void {
+  const service = slot > 0 ? view.byName('service', name) : undefined;
+  if (service === undefined) return;
+  for (const data of slotData(service, taskSpecOf(service), slot)) {
+    const copy = draft.on(data.name, node.id);
+    if (copy !== undefined && isBoundTo(copy, name) && !data.isOfSlot)
+      rebind(view, draft, { service, slot, data }, copy);
+  }
 }
 
 /** Makes a restored volume current, unless a running task uses another copy. Returns its record if it is current. */
