@@ -115,7 +115,10 @@ export class CarryDriver implements StoredDriver {
     for (const carry of carries) await this.#perform('finish', carry, attempt.signal);
     await attempt.write(() => {
       for (const carry of carries) checkSites(store, this.#release, carry);
-      return [...this.#changed({ phase: CarryPhase.DONE }), ...recordActions(store, carries)];
+      return [
+        ...this.#changed({ phase: CarryPhase.DONE }),
+        ...recordActions(store, carries, this.#deps.clock.now()),
+      ];
     });
   }
 
@@ -175,8 +178,12 @@ function checkSites(view: ReadView, { carries, services }: Release, carry: DataC
 }
 
 /** Returns the writes that make each new copy the current one of the slots that have used its original. */
-function recordActions(view: ReadView, carries: readonly DataCarry[]): StoreAction[] {
-  const draft = new CopyDraft(view);
+function recordActions(
+  view: ReadView,
+  carries: readonly DataCarry[],
+  nowMs: number,
+): StoreAction[] {
+  const draft = new CopyDraft(view, nowMs);
   for (const { id: copyId, nodeId, from, to, owners } of carries) {
     if (to === undefined) continue;
     const { source: name, service, slot } = to;
