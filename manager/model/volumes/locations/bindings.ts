@@ -16,6 +16,7 @@ import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { holdsNothing } from '../../../../shared/volumes/holds-nothing.ts';
 import { labelFilterKey } from '../../../store/indexes.ts';
 import { isDown, isDrained, isLeaving } from '../../nodes/node-state.ts';
+import { availabilityGroupOf } from '../../services/availability-group.ts';
 import { placementOf } from '../../services/placement-labels.ts';
 import { cachedPerCommit } from './cached.ts';
 import {
@@ -314,7 +315,7 @@ function canInherit(view: LocationView, service: Service, copy: VolumeLocation):
 
 /**
  * Returns the copy for a service that has not used the name. It is a copy that no service uses, as after a rename, or that of
- * another service. A host path of another stack is unrelated.
+ * another service. A host path of another stack is unrelated, and each member of an availability group has its own data.
  */
 function joinedCopy(
   view: LocationView,
@@ -322,10 +323,13 @@ function joinedCopy(
   copies: readonly VolumeLocation[],
   homeId?: string,
 ): VolumeLocation | undefined {
+  const group = availabilityGroupOf(service);
   const canJoin = (copy: VolumeLocation) => {
     const { volume, nodeId } = copy;
     const node = view.get('node', nodeId);
     const users = usersOf(view, copy);
+    if (group !== undefined && users.some((one) => availabilityGroupOf(one.service) === group))
+      return false;
     const isAllowed = canRunOn(view, service, nodeId);
     if (isHostPath(volume))
       return !!node && isAllowed && users.every((one) => stackOf(one.service) === stackOf(service));
