@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { KeyedLock } from '../../../../shared/async/keyed-lock.ts';
-import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
+import { type Clock, sleep, sleepOrAbort } from '../../../../shared/clock.ts';
 import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { LocalVolumeUse } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -47,6 +47,9 @@ export type Transfer = (path: string, signal: AbortSignal) => Promise<Volume['la
 
 /** A file that changed less than this long before a pass is read again in the next. It is the kernel's I/O timeout. */
 export const SETTLE_MS = 30_000;
+/** A container whose creation takes longer than this is usually still waiting for its image. */
+const CLAIM_WAIT_MS = 10_000;
+const CLAIM_POLL_MS = 50;
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 const SWEEP_INTERVAL_MS = 3_600_000;
 
@@ -102,9 +105,16 @@ export class VolumeCopies {
    * Gives a task's anonymous volume the name of its slot. If a volume with that name is in use or has recorded data, this
    * one stays anonymous while `isInUse`, and is set aside afterwards. Returns undefined if it stays anonymous.
    */
-  keepForSlot(volume: Volume, wanted: SlotVolume, isInUse: boolean): Promise<Volume | undefined> {
-    const { volumes, isUnwritten } = this.#deps;
+  async keepForSlot(
+    volume: Volume,
+    wanted: SlotVolume,
+    isInUse: boolean,
+  ): Promise<Volume | undefined> {
+    const { volumes, isUnwritten, isClaimed, clock } = this.#deps;
     const { name } = wanted;
+    // The creation of a container fails if its volume is replaced while it gets the image's files.
+    const untilMs = clock.monotonicMs() + CLAIM_WAIT_MS;
+    while (isClaimed?.(name) && clock.monotonicMs() < untilMs) await sleep(clock, CLAIM_POLL_MS);
     return this.#locks.run(name, async () => {
       const present = await volumes.recorded(name);
       const users = await this.usersOf(name);
