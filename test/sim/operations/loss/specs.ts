@@ -154,6 +154,8 @@ export function drawSpec(
     copies: mode ? undefined : maybe(0.12, random.pick(['one', 'per-node'])),
     ...(isSingle && maybe(0.15, { group: 'g', 'group-reserve': maybe(0.3, `memory=${4 * GIB}`) })),
   };
+  // The API rejects this combination.
+  if (rules.volume === 'ignore' && rules.copies === 'one') rules.copies = undefined;
   const labels = {
     ...scaling,
     ...Object.fromEntries(
