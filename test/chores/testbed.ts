@@ -32,6 +32,7 @@ export class Testbed {
   readonly shoal: ShoalPlatform;
   readonly #hosts: ComparedHosts;
   #compose: ComposePlatform | undefined;
+  #stopped: Promise<void> | undefined;
 
   constructor(options: TestbedOptions) {
     this.options = options;
@@ -63,8 +64,10 @@ export class Testbed {
     await hosts.shoal.ready(this.shoal.manager, hosts.shoal.hosts.length);
   }
 
+  /** An interrupt calls this method a second time, and two removals of one cluster would fail each other. */
   stop(): Promise<void> {
-    return this.#hosts.stop();
+    this.#stopped ??= this.#hosts.stop();
+    return this.#stopped;
   }
 
   /** Creates both copies of a project's directory, and its host paths on every host. */
