@@ -7308,6 +7308,9 @@ components:
         KilledTasks:
           description: The tasks that were killed during recent scale-downs.
           type: string
+        OneCopy:
+          description: Set if one copy of the data keeps several replicas on one node.
+          type: string
         FailedUpdate:
           description: The version that new tasks get after a failed update.
           type: string
@@ -10494,7 +10497,11 @@ components:
           items:
             type: string
         PerNode:
-          description: Set if the replicas have a separate copy on each node, so that they do not wait for this one.
+          description: Set if the replicas have a separate copy on each node, and do not wait for this one.
+          type: boolean
+          const: true
+        LacksDestination:
+          description: Set if the copy moves with its tasks, but every other node that they can use has a separate copy with its name.
           type: boolean
           const: true
         Policy:
@@ -11009,11 +11016,14 @@ components:
               - Service
               - Volume
         VolumeCopies:
-          description: The nodes on which the services that join a placement group have their copies of local volumes.
+          description: The copies of local volumes and host paths that the release can join or leave.
           type: array
           items:
             type: object
             properties:
+              Excluded:
+                description: Set for a host path with data on a node that the service's next constraints exclude.
+                type: boolean
               Service:
                 type: string
               Volume:
@@ -11027,6 +11037,25 @@ components:
               - Volume
               - NodeID
               - NodeName
+        KeptVolumes:
+          description: The anonymous volumes and volumes of images that the slots of services keep, although their specs do not name them.
+          type: array
+          items:
+            type: object
+            properties:
+              Service:
+                type: string
+              Source:
+                type: string
+              Target:
+                type: string
+              OfImage:
+                type: boolean
+            required:
+              - Service
+              - Source
+              - Target
+              - OfImage
         KeptCounts:
           description: The autoscaled services that keep their present replica count, whatever count the release's spec has.
           type: array
@@ -11697,6 +11726,9 @@ components:
           description: Set if the request has `unused`, and it is known that no service and no standalone container mounts the volume.
           type: boolean
           const: true
+        ReplacedBy:
+          description: For an outdated copy that nothing mounts, the name of the volume that has replaced it. Set only together with `Users`, and only while the current copies of that volume are available.
+          type: string
         Backup:
           type: object
           properties:
@@ -11756,6 +11788,16 @@ components:
         Sources:
           description: Empty if the node did not respond.
           $ref: '#/components/schemas/SourceStates'
+        EmptyPaths:
+          description: The present paths that are empty directories.
+          type: array
+          items:
+            type: string
+        FileServerPaths:
+          description: The paths that are on a file server.
+          type: array
+          items:
+            type: string
         Problem:
           description: The reason why the node did not respond.
           type: string
@@ -12043,6 +12085,10 @@ components:
                 type: integer
                 format: int64
                 description: Unix time in milliseconds.
+              SinceMs:
+                type: integer
+                format: int64
+                description: Set if services have returned to the data that this copy had replaced. It is the time of that failover.
             required:
               - NodeKey
               - UntilMs

@@ -79,7 +79,7 @@ function isRelevant(view: ReadView, deletion: VolumeDeletion, nowMs: number): bo
 }
 
 /**
- * Removes the record of a copy that replicas have left empty, so that the service's other copy counts as its only one.
+ * Removes the record of an idle copy that is empty or whose node was removed, so that the service's other copy counts as its only one.
  * An assignment rewrites the record, so the removal fails if a task has received the copy since the node's response.
  */
 export async function forgetIfEmpty(
@@ -91,10 +91,12 @@ export async function forgetIfEmpty(
   if (location === undefined || !isIdleCopy(store, location)) return;
   const { nodeId, volume, meta } = location;
   const node = store.get('node', nodeId);
-  if (isDown(node) || isHostPath(volume)) return;
-  const { isEmpty, runningContainers } = await copier.inspect(nodeId, volume, signal);
-  if (isEmpty && runningContainers.length === 0)
-    await writer.write([removeAction('location', id, meta?.version)], signal);
+  if (node !== undefined) {
+    if (isDown(node) || isHostPath(volume)) return;
+    const { isEmpty, runningContainers } = await copier.inspect(nodeId, volume, signal);
+    if (!isEmpty || runningContainers.length > 0) return;
+  }
+  await writer.write([removeAction('location', id, meta?.version)], signal);
 }
 
 /** Reports whether a record is that of a replica's copy which no task uses or waits for. */

@@ -129,6 +129,20 @@ test('the copy of a removed node does not keep a drain from moving the remaining
   t.false(site.copies.includes(second));
 });
 
+test('the record of an idle copy ends with its node', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ replicas: 2 });
+  const [, second = ''] = site.nodes;
+  await site.update('web', (spec) => ({ ...spec, labels: AUTOSCALED }));
+  await site.load(1);
+  t.deepEqual(site.copies, [first, second].sort());
+  site.world.depart(site.world.host(second));
+  await site.world.run(22_000);
+  await site.remove('node', second, true);
+  await site.world.run(610_000);
+  t.deepEqual(site.copies, [first]);
+});
+
 test("a provisioned host with a replica's copy is removed only by force", async (t) => {
   const site = await Site.open();
   const first = await site.startWeb({ replicas: 2 });
