@@ -1,5 +1,5 @@
 import test from 'ava';
-import { parse } from 'yaml';
+import { load } from 'js-yaml';
 import { HOST_CHORES } from './host-chores.ts';
 import { PLACES } from './places.ts';
 import { drawPlan, GROUP_SIZE, groupOf, type Plan, scheduleOf } from './plan.ts';
@@ -72,8 +72,11 @@ test('each place has its syntax in the file, and the source that it needs', (t) 
   const mounts = places.map((place) => ({ place, storage: place, target: `/${place}` }));
   const web = { name: 'web', replicas: 1, isScalable: true, revision: 1, mounts };
   const project: Project = { stack: 'shop', isExample: false, restart: 'always', services: [web] };
-  const { services, volumes } = parse(composeFileOf(project));
-  t.deepEqual(services.web.volumes, [
+  const { services, volumes } = load(composeFileOf(project)) as {
+    services: Record<string, Record<string, unknown>>;
+    volumes?: Record<string, null>;
+  };
+  t.deepEqual(services.web?.volumes, [
     'named:/named',
     '/srv/shop/hostPath:/hostPath',
     './missingBind:/missingBind',

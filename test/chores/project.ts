@@ -1,6 +1,6 @@
 // The model of a Compose project, and the files that it stands for.
 
-import { stringify } from 'yaml';
+import { dump } from 'js-yaml';
 import type { Image } from './images.ts';
 import { PLACES, type PlaceName, ROW_FILES } from './places.ts';
 
@@ -56,10 +56,10 @@ export function composeFileOf(project: Project): string {
   });
   const named = mountsOf(project).filter(({ place }) => PLACES[place].needs === 'volume-key');
   const volumes = Object.fromEntries(named.map(({ storage }) => [storage, null]));
-  return stringify(
+  return dump(
     { services: Object.fromEntries(services), ...(named.length > 0 && { volumes }) },
-    { nullStr: '' },
-  );
+    { noRefs: true },
+  ).replaceAll(': null\n', ':\n');
 }
 
 /** Returns the sources of the binds that must exist before the first deployment. A path that ends in a slash is a directory. */

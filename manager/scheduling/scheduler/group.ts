@@ -18,7 +18,11 @@ import { isActive as isScalingActive, scalingOf } from '../../model/services/sca
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { hostnameOf, needsPlugin } from '../../model/volumes/claims.ts';
 import { drillObstacle, drillTask, isDrill } from '../../model/volumes/drill.ts';
-import { avoidedNodes, preferredNodeOf } from '../../model/volumes/locations/assignment.ts';
+import {
+  avoidedNodes,
+  nodesWithoutShare,
+  preferredNodeOf,
+} from '../../model/volumes/locations/assignment.ts';
 import { nameOf } from '../../model/volumes/locations/bindings.ts';
 import {
   dataSlotOf,
@@ -67,7 +71,13 @@ export function groupOf(
   const set = setOfTask(store, service, tasks[0]);
   if (set === undefined && data.length === 0) return separate;
   const ofNode = data.flatMap(({ name, sharing }) => (sharing === 'one' ? [] : name));
-  const avoided = () => avoidanceFilters(avoidedNodes(store, set, 'start', ofNode));
+  const avoided = () =>
+    avoidanceFilters(
+      new Map([
+        ...nodesWithoutShare(store, service, data),
+        ...avoidedNodes(store, set, 'start', ofNode),
+      ]),
+    );
   const copyNodeOf = (task: Task) => preferredNodeOf(store, service, task);
   const group = { ...separate, data, copyNodeOf, setFilters: avoided };
   if (set === undefined) return group;

@@ -218,7 +218,8 @@ test('a host path keeps its tasks through an update, a rename, a drain and an ou
 test('a host path that is found on a file server after the first start is not left behind', async (t) => {
   const site = await Site.open();
   const path = `${FILE_SERVER}/link`;
-  for (const host of site.world.members) host.describe({ fileServers: undefined });
+  for (const host of site.world.members)
+    host.describe({ fileServers: { paths: ['/mnt/share'], localPaths: [] } });
   await site.world.run(2_000);
   const first = await site.startWeb({ labels: {}, data: [path] });
   site.world.host(first).describe({ fileServers: { paths: [path], localPaths: [] } });
@@ -227,6 +228,19 @@ test('a host path that is found on a file server after the first start is not le
   const uses = site.ready('web').flatMap(({ localVolumes }) => localVolumes?.uses ?? []);
   t.is(site.nodes.length, 1);
   t.deepEqual([uses.filter(({ leftOn }) => leftOn !== ''), site.problem], [[], {}]);
+});
+
+test('a task with a path on a file server does not fail over to a node without one', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {}, data: [`${FILE_SERVER}/uploads`] });
+  const others = site.world.members.filter(({ id }) => id !== first);
+  for (const host of others) host.describe({ fileServers: undefined });
+  await site.world.run(2_000);
+  await lose(site, first);
+  t.deepEqual(site.nodes, []);
+  others[1]?.describe({ fileServers: { paths: [FILE_SERVER], localPaths: [] } });
+  await site.world.run(5_000);
+  t.deepEqual(site.nodes, [others[1]?.id]);
 });
 
 test('a volume joins the host path of its service, and does not leave it', async (t) => {

@@ -30,7 +30,7 @@ import { expectsData } from './identity.ts';
 import { placedLocations } from './placed.ts';
 import type { CopyDraft, Place } from './records.ts';
 import { dataSlotOf, type SlotData, slotData } from './slot-volumes.ts';
-import { isActive, mounters, type VolumeSet } from './volume-set.ts';
+import { hasStarted, isActive, mounters, type VolumeSet } from './volume-set.ts';
 
 /** A task that has received a node. `set` is that of the task before the assignment. */
 export type Assigned = Readonly<{
@@ -187,6 +187,32 @@ export function avoidedNodes(
     }
   }
   return avoided;
+}
+
+/**
+ * Returns the nodes that have no file server, if a service's tasks have written to a host path on one. A task would find a
+ * local directory there. A node with any file server counts as suitable, because it reports some links only after their first use.
+ */
+export function nodesWithoutShare(
+  view: LocationView,
+  service: Service,
+  data: readonly SlotData[],
+): Map<string, string> {
+  const paths = data.filter(({ name }) => isHostPath(name));
+  if (paths.length === 0 || policyOf(service) === 'prefer') return new Map();
+  const used = new Set(
+    [...view.tasksOfService(service.id)].filter(hasStarted).map(({ nodeId }) => nodeId),
+  );
+  const shared = paths.find(({ name }) =>
+    [...used].some((id) => isOnFileServer(view.get('node', id), name)),
+  );
+  if (shared === undefined) return new Map();
+  const reason = `has not mounted the file server with ${shared.name}`;
+  return new Map(
+    [...view.all('node')]
+      .filter(({ id, description }) => !description?.fileServers && !used.has(id))
+      .map(({ id }) => [id, reason]),
+  );
 }
 
 /** Makes a copy of a set follow the set's task to a node. */

@@ -26,7 +26,8 @@ function serviceOf(source: string, { replicas = 1, constraints = [], labels = {}
 /** Returns the nodes whose copy of the volume the service uses. */
 function nodesUsed(service: Service, volume: string, recordedOn?: string) {
   const record = VolumeLocation.fromPartial({ volume, nodeId: recordedOn ?? '' });
-  const locations = recordedOn === undefined ? [] : [{ ...record, services: ['app_db'] }];
+  const locations =
+    recordedOn === undefined ? [] : [{ ...record, bindings: [{ service: 'app_db', slot: 1 }] }];
   return [h1, h2]
     .filter((node) => usesOfVolume({ services: [service], locations }, volume, node).length > 0)
     .map((node) => node?.id);
@@ -52,8 +53,9 @@ test('usesOfVolume() counts only the recorded copy, also of a service without re
   t.deepEqual(nodesUsed(serviceOf('rows'), 'other'), []);
 });
 
-test('usesOfVolume() counts the copy of every eligible node if replicas share a name', (t) => {
-  t.deepEqual(nodesUsed(serviceOf('rows', { replicas: 2 }), 'rows', 'h2'), ['h1', 'h2']);
+test('usesOfVolume() counts the copy of every eligible node until the replicas have records', (t) => {
+  t.deepEqual(nodesUsed(serviceOf('rows', { replicas: 2 }), 'rows'), ['h1', 'h2']);
+  t.deepEqual(nodesUsed(serviceOf('rows', { replicas: 2 }), 'rows', 'h2'), ['h2']);
   const constraints = ['node.hostname==h1'];
   t.deepEqual(nodesUsed(serviceOf('rows', { replicas: 2, constraints }), 'rows'), ['h1']);
 });
