@@ -8,7 +8,7 @@ import { EVENT_DELAY_MS } from '../../../../agent/containers/volume/io/volume-ch
 import type { Volume } from '../../../../agent/containers/volume/types.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
-import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { ANONYMOUS_VOLUME_LABEL, IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { bindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import type { ShippedEntry } from '../../../../shared/shipped/archive.ts';
 import { containerConfig } from '../../../support/container-config.ts';
@@ -118,7 +118,11 @@ test('the report has the volumes with their copies, and omits outdated and unnam
   await node.volumes.mark(volume, { copyId: 'c1' });
   await node.volumes.mark((await bind(node, './moved', DIRECTORY)).volume, { movedTo: 'h2' });
   const ofImage = await node.volumes.ensure(anonymous(1), OF_IMAGE);
-  const listed = await node.volumes.ensure(anonymous(2));
+  const listed = await node.volumes.ensure(anonymous(2), {
+    labels: { [ANONYMOUS_VOLUME_LABEL]: '' },
+  });
+  // A deployment has named this one, so it is data from its start.
+  await node.volumes.ensure(anonymous(3));
   const unnamed = await node.volumes.ensure('');
   node.containers.push(containerOf(unnamed.name, 'running', { subpath: '' }));
   const { reaches } = follow(t, node.unwritten);
