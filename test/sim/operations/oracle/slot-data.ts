@@ -176,6 +176,7 @@ export class SlotData {
       const users = running.filter((task) => this.#started.has(`${task.id} ${name}`));
       if (isGivenUp || users.length === 0 || this.#listed.has(name) || this.#isReported(name))
         return [];
+      if (this.#wasWrittenAfterRemoval(history)) return [];
       const blind = users.filter(({ nodeId }) => !this.#isOn(nodeId, history));
       if (this.#spread.has(name))
         return (blind.length === users.length && this.#unreported.get(history)) || [];
@@ -231,6 +232,14 @@ export class SlotData {
     const { isConnected, changedAtMs } = this.#world.host(nodeId);
     const isExcused = isBindVolumeName(name) || !isConnected || changedAtMs >= createdAtMs;
     return isExcused && (this.#assignments.get(id)?.atMs ?? 0) <= knownAtMs + COMMIT_MS;
+  }
+
+  /** Reports whether the first write came after the last contact with a node that was then removed, so that no report can arrive. */
+  #wasWrittenAfterRemoval({ nodeId, createdAtMs, knownAtMs }: History): boolean {
+    const world = this.#world;
+    const isUnreported =
+      knownAtMs === Number.POSITIVE_INFINITY && world.host(nodeId).changedAtMs <= createdAtMs;
+    return isUnreported && world.store.get('node', nodeId) === undefined;
   }
 
   #wasLeftByDrain(history: History): boolean {
@@ -396,8 +405,16 @@ export class SlotData {
         [...store.tasksOfService(object.serviceId)].every(({ slot }) => slot !== object.slot);
       const hasEnded =
         object.desiredState === TaskState.REMOVE || (action === 'remove' && isLast());
-      if (hasEnded && !object.fallbackFor) this.#slots.delete(slotKey(object));
+      if (hasEnded && !object.fallbackFor) this.#end(object);
     }
+  }
+
+  /** After a scale to zero, the first slot returns to its own copy even if that is empty. Its other data has to be found again. */
+  #end(task: Task): void {
+    const spec = this.#world.store.get('service', task.serviceId)?.spec;
+    const returns = task.slot === 1 && spec !== undefined && replicasOf(spec) === 0;
+    const slots = this.#slots.get(slotKey(task));
+    for (const [name, { history }] of slots ?? []) if (history || !returns) slots?.delete(name);
   }
 }
 
