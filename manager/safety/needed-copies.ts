@@ -39,10 +39,13 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
   );
 }
 
-/** A slot that a scale-down has removed keeps its binding, and returns to its copy. */
+/** A slot that a scale-down has removed can return to its copy, also after a rename of its service. */
 function isUsed(view: ReadView, volume: string, nodeId: string): boolean {
   const own = view.byKey('location', 'volume', volume).find((copy) => copy.nodeId === nodeId);
   if (own !== undefined && usersOf(view, own).length > 0) return true;
+  const isOfRemoved = own?.bindings.some(({ service }) => !view.byName('service', service));
+  if (isOfRemoved && [...view.all('service')].some(({ spec }) => mountsSource(spec, volume)))
+    return true;
   return usesOfCopy(view, volume, nodeId).length > 0;
 }
 
