@@ -20,7 +20,7 @@ import { isDown, isLeaving, meets } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { rebind } from '../../../model/volumes/locations/assignment.ts';
 import { isSpread, nameOf, usersOf } from '../../../model/volumes/locations/bindings.ts';
-import { boundCopy, currentCopies } from '../../../model/volumes/locations/copies.ts';
+import { boundCopy, currentCopies, isWritten } from '../../../model/volumes/locations/copies.ts';
 import type { CopyDraft, Place } from '../../../model/volumes/locations/records.ts';
 import { slotData } from '../../../model/volumes/locations/slot-volumes.ts';
 import {
@@ -66,7 +66,7 @@ export function useCopy(
 ): VolumeLocation {
   const { volume, copyId } = choice;
   const place = { nodeId: node.id, copyId, start: CopyStart.ADOPT };
-  const separate = separateUsers(view, volume);
+  const separate = isSharedBind(view, volume) ? [] : separateUsers(view, volume);
   const spread = usersOfName(view, volume).filter((service) => isSpread(view, service));
   if (separate.length > 0 || spread.length > 0)
     return useOneOfSeveral(view, draft, choice, node, { separate, spread });
@@ -253,6 +253,18 @@ function separateUsers(view: ReadView, volume: string): Service[] {
           ({ name, sharing }) => name === volume && sharing !== 'one',
         ),
       );
+}
+
+/** Reports whether all replicas have joined the one written copy of a bind, which they then use like a named volume. */
+function isSharedBind(view: ReadView, volume: string): boolean {
+  const [copy, other] = currentCopies(view, volume);
+  return (
+    copy !== undefined &&
+    other === undefined &&
+    isWritten(view, copy) &&
+    mounters(view, copy).length > 0 &&
+    usersOf(view, copy).every(({ data }) => data.sharing === 'once-written')
+  );
 }
 
 function usersOfName(view: ReadView, volume: string): Service[] {
