@@ -24,7 +24,8 @@ import { hostnameOf } from '../model/volumes/claims.ts';
 import { lastScheduledBackup } from '../model/volumes/last-backups.ts';
 import { isSpread, nameOf, usersOf } from '../model/volumes/locations/bindings.ts';
 import { currentCopies } from '../model/volumes/locations/copies.ts';
-import { hostPathsOf, placedLocations } from '../model/volumes/locations/placed.ts';
+import { needOf } from '../model/volumes/locations/need.ts';
+import { hasRivalCopies, hostPathsOf, placedLocations } from '../model/volumes/locations/placed.ts';
 import { oneCopyLimit } from '../model/volumes/locations/service-copies.ts';
 import {
   activeTasks,
@@ -32,7 +33,7 @@ import {
   setOfTask,
   type VolumeSet,
 } from '../model/volumes/locations/volume-set.ts';
-import { homeOf, lossText, lostLocations } from '../safety/home.ts';
+import { fromFlag, homeOf, lossText, lostLocations } from '../safety/home.ts';
 import { retiredMounts } from '../safety/retired-data.ts';
 import { transferOfService } from '../safety/transfers.ts';
 import type { ReadView } from '../store/types.ts';
@@ -44,7 +45,7 @@ import { replaceText } from './lost-node.ts';
 const RECHECK_MS = 30_000;
 const ADD_NODE = "add a node that meets the service's constraints, or change them";
 
-/** Detects a task that waits for the lost node of its data, for a host path on a drained node, or at a retired copy. */
+/** Detects a task whose data is on a lost node or on several nodes, whose host path is on a drained node, or whose copy is retired. */
 export function dataUnavailable(facts: Facts, service: Service, tasks: readonly Task[]): Finding {
   const { view, nowMs } = facts;
   const retired = tasks.some(isUnassigned) ? retiredFinding(view, service) : undefined;
@@ -58,8 +59,8 @@ export function dataUnavailable(facts: Facts, service: Service, tasks: readonly 
     for (const member of set.members) if (member.service.id === service.id) seen.add(member.slot);
     const [lost] = lostLocations(view, set);
     if (lost === undefined) {
-      const drained = drainedPaths(view, set);
-      if (drained !== undefined) return { ...drained, recheckAtMs };
+      const finding = drainedPaths(view, set) ?? splitData(view, set);
+      if (finding !== undefined) return { ...finding, recheckAtMs };
       continue;
     }
     const sinceMs = facts.active('data-unavailable', service.id)?.sinceMs ?? nowMs;
@@ -115,6 +116,25 @@ function drainedPaths(view: ReadView, set: VolumeSet): Finding | undefined {
   return {
     cause: `${names} ${paths.length === 1 ? 'is' : 'are'} on ${first.nodeName}, which is drained`,
     remedy: `run "shoal node activate ${nodeReference(view, first.nodeId)}", or ${pathChoices(view, set, paths)}. A path that is mounted read-only keeps no task waiting${policyAdvice(view, set, first)}`,
+  };
+}
+
+/** Detects data on several nodes that no move will join. Several copies of one name are reported as `copies-separate`. */
+function splitData(view: ReadView, set: VolumeSet): Finding | undefined {
+  const placed = placedLocations(set);
+  const paths = hostPathsOf(set);
+  const home = paths[0] ?? placed[0];
+  const isApart = ({ nodeId }: VolumeLocation) => nodeId !== home?.nodeId;
+  const apart = paths.find(isApart) ?? placed.find(isApart);
+  if (home === undefined || apart === undefined || hasRivalCopies(set)) return undefined;
+  if (placed.some(({ move }) => move) || needOf(view, set) !== undefined) return undefined;
+  const to = nodeReference(view, home.nodeId);
+  const place = ({ volume, nodeName }: VolumeLocation) => `${dataText(volume)} is on ${nodeName}`;
+  return {
+    cause: `${place(home)}, but ${place(apart)}`,
+    remedy: isHostPath(apart.volume)
+      ? `copy the files in ${apart.volume} from ${apart.nodeName} to ${to} and run ${useCommand(view, apart, to)}`
+      : `run "shoal volume move ${apart.volume} --to ${to}${fromFlag(view, apart)}"`,
   };
 }
 

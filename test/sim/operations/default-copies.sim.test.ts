@@ -1,6 +1,8 @@
 // What happens to data under default settings, one scenario each. The oracle checks the records after every commit.
 import test from 'ava';
+import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { leftDataCause } from '../../../shared/model/volume/left-data.ts';
 import { PER_NODE, Site } from './scripts/site.ts';
 import { restarted, type SpecOptions, serviceSpec } from './specs.ts';
@@ -80,6 +82,39 @@ test('the replicas of a renamed service wait for their separate copies', async (
   t.deepEqual(site.nodesOf('app'), [first, second]);
 });
 
+test('a prune keeps the separate copy of a replica that a rename has removed', async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ labels: {}, replicas: 2 });
+  const [, second = ''] = site.nodes;
+  await site.remove('service', site.service('web')?.id ?? '');
+  await site.world.run(5_000);
+  t.false(isNeededCopy(site.world.store, 'uploads', second));
+  await site.start(serviceSpec('app', 'web:1', { data: ['uploads'] }));
+  t.true(isNeededCopy(site.world.store, 'uploads', second));
+});
+
+test('a problem offers the move that joins the data of a task whose policy moves nothing', async (t) => {
+  const site = await Site.open();
+  const spec = (...data: string[]) =>
+    serviceSpec('web', 'web:1', { labels: { 'shoal.place-volume': 'require' }, data });
+  const [first = ''] = await site.start(spec('uploads', PATH));
+  await site.update('web', () => spec('uploads'));
+  await site.world.run(10_000);
+  const second = first === 'n0' ? 'n1' : 'n0';
+  await choose(site, 'move', 'uploads', second);
+  await site.update('web', () => spec('uploads', PATH));
+  await site.world.run(10_000);
+  t.like(
+    [...site.world.store.all('alert')].find(({ kind }) => kind === 'data-unavailable'),
+    {
+      message: `host path ${PATH} is on ${first}, but volume uploads is on ${second}`,
+      details: { remedy: `run "shoal volume move uploads --to ${first}"` },
+    },
+  );
+  await choose(site, 'move', 'uploads', first);
+  t.deepEqual([site.nodes, site.holdersOf('uploads')], [[first], [first]]);
+});
+
 test('replicas with their own volumes move together when they get a shared one', async (t) => {
   const site = await Site.open();
   const spec = (...data: string[]) =>
@@ -145,6 +180,20 @@ test("a replica that joins another one's copy leaves its other volume behind", a
   t.like(site.problem, { cause: leftDataCause('other', first) });
   await choose(site, 'use', 'other', second);
   t.deepEqual([site.nodes, site.problem], [[second, second], {}]);
+});
+
+test('replicas that share a written bind all continue with the copy that is chosen', async (t) => {
+  const site = await Site.open(3, true);
+  const bind = bindVolumeName('shop', './uploads');
+  const first = await site.startWeb({ labels: COMPOSE, data: [bind, 'media'] });
+  await site.world.run(10_000);
+  await scale(site, 2);
+  t.deepEqual(site.nodes, [first, first]);
+  const second = first === 'n0' ? 'n1' : 'n0';
+  site.world.host(second).disk.put(bind, 1);
+  await site.world.run(10_000);
+  await choose(site, 'use', bind, second);
+  t.deepEqual([site.nodes, site.holdersOf('media')], [[second, second], [second]]);
 });
 
 test('two copies with the same name never move to one node', async (t) => {

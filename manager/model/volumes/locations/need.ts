@@ -2,7 +2,7 @@ import { TaskState, type VolumeLocation } from '../../../../shared/gen/shoal/v1/
 import { isDown, isLeaving, takesNewTasks } from '../../nodes/node-state.ts';
 import { canRunOn, isSpare } from './bindings.ts';
 import type { LocationView } from './copies.ts';
-import { hostPathsOf, leavesForReboot, placedLocations } from './placed.ts';
+import { hasRivalCopies, hostPathsOf, leavesForReboot, placedLocations } from './placed.ts';
 import { activeTasks, isPinned, type VolumeSet } from './volume-set.ts';
 
 /** Why a set has to leave its node. `capacity` means only that one of its tasks cannot be scheduled. */
@@ -11,7 +11,7 @@ export type Need = 'request' | 'drain' | 'split' | 'capacity';
 export function needOf(view: LocationView, set: VolumeSet): Need | undefined {
   const placed = placedLocations(set);
   // A node has only one volume with a name, so the set waits until an operator has chosen among such copies.
-  if (new Set(placed.map(({ volume }) => volume)).size < placed.length) return undefined;
+  if (hasRivalCopies(set)) return undefined;
   if (placed.some(({ move }) => move?.isRequested)) return 'request';
   if (set.members.length === 0 || set.policy === 'require') return undefined;
   // A recovery is about to restore the data on the recorded node.

@@ -50,6 +50,12 @@ export function hostPathsOf(set: VolumeSet): VolumeLocation[] {
   return placedLocations(set).filter(({ volume }) => isHostPath(volume));
 }
 
+/** Reports whether a set has several copies of one name, which cannot be on one node. */
+export function hasRivalCopies(set: VolumeSet): boolean {
+  const placed = placedLocations(set);
+  return new Set(placed.map(({ volume }) => volume)).size < placed.length;
+}
+
 /** Describes the state of a record's move. */
 export function moveText(view: LocationView, location: VolumeLocation): string {
   return reasonText(moveProgress(view, location));

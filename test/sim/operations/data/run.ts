@@ -25,8 +25,8 @@ const WRITE_CHANCES = [1, 1, 0.2, 0.02, 0.005];
 const PROXY_SERVICE = `${STACK}_${PROXY}`;
 /** Time for an election, for the detection of a lost node, and for the start of a task. */
 const FAILOVER_MS = 15_000;
-/** Matches the command with which the remedy for a waiting task chooses a copy, or none. */
-const REMEDY = /"shoal volume use (\S+) (?:(n\d+)|--empty)(?: --from (n\d+))?"/;
+/** Matches the command with which the remedy for a waiting task chooses a copy or none, or moves a copy. */
+const REMEDY = /"shoal volume (use|move) (\S+) (?:(?:--to )?(n\d+)|--empty)(?: --from (n\d+))?"/;
 const MAX_CHOICES = 6;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
@@ -188,8 +188,9 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
     await world.until(`${name} to run`, () => isComplete() || choiceOf() !== null, 400_000, 500);
     // The problem about a node that has just returned ends without a choice.
     if (await world.reaches(isComplete, 10_000, 500)) return;
-    const [, source = '', nodeId = '', fromNode = ''] = choiceOf() ?? [];
+    const [, verb, source = '', nodeId = '', fromNode = ''] = choiceOf() ?? [];
     if (choices === MAX_CHOICES) world.fail('progress', `the remedies do not start ${name}`);
-    if (source !== '') await session.followRemedy(source, nodeId, fromNode);
+    const action = verb === 'move' ? verb : nodeId === '' ? 'empty' : 'use';
+    if (source !== '') await session.followRemedy(action, source, nodeId, fromNode);
   }
 }

@@ -173,15 +173,21 @@ export class Session extends Client {
     }
   }
 
-  /** Runs the `shoal volume use` that a problem offers, which must be accepted. Without `nodeId`, it has `--empty`. */
-  async followRemedy(volume: string, node: string, fromNode: string): Promise<void> {
+  /** Runs the `shoal volume use` or `shoal volume move` that a problem offers, which must be accepted. */
+  async followRemedy(
+    action: string,
+    volume: string,
+    node: string,
+    fromNode: string,
+  ): Promise<void> {
     const { world } = this;
-    const request = { action: node === '' ? 'empty' : 'use', volume, node, fromNode };
+    const request = { action, volume, node, fromNode };
     world.journal.note('operator', `follows the remedy ${JSON.stringify(request)}`);
     world.journal.count('remedies followed');
     await this.call((control) => control.changeVolumeLocation(request)).catch((error: Error) =>
       world.fail('alerts', `the remedy is refused: ${error.message}`),
     );
+    if (action === 'move') return;
     this.giveUp(volume);
     this.uploads.choose(volume, node);
   }

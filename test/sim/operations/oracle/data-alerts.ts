@@ -8,6 +8,8 @@ import { isDrained, isRebooting } from './facts.ts';
 
 const PLACE = /(?:volume|host path) ([^\s,]+),? (?:which |and .*? )?(?:is|are) on (n\d+)/;
 const SEPARATE = /separate copies of (?:volume|host path) (\S+) .*?on (n\d+(?:, n\d+)+)/;
+const SPLIT =
+  /^(?:volume|host path) (\S+) is on (n\d+), but (?:volume|host path) (\S+) is on (n\d+)$/;
 const OUTDATED = /mounts outdated data/;
 /** A problem that has lost its cause stays until the tasks run, and then only counts them. */
 const LASTING = /^\d+ of \d+ replicas? /;
@@ -70,6 +72,9 @@ export class DataAlerts implements Observer {
     const { kind, message, subjectName, details } = alert;
     if (OUTDATED.test(message)) return undefined;
     if (kind === 'copies-separate') return this.#separateFlaw(message);
+    const [, first = '', home = '', second = '', apart] = SPLIT.exec(message) ?? [];
+    if (apart !== undefined)
+      return this.#copyFlaw(first, world.host(home)) ?? this.#copyFlaw(second, world.host(apart));
     const [, name, nodeId] = PLACE.exec(message) ?? [];
     if (name === undefined || nodeId === undefined) return 'it names no copy';
     const holder = world.host(nodeId);
@@ -95,13 +100,17 @@ export class DataAlerts implements Observer {
   }
 
   #unavailableFlaw(message: string, name: string, holder: Host): string | undefined {
-    const { id, disk } = holder;
+    const { id } = holder;
     if (message.endsWith('which is drained')) {
       const drainedAtMs = this.#drainedAtMs.get(id) ?? Number.NEGATIVE_INFINITY;
       const { store, nowMs } = this.#world;
       if (!isDrained(store.get('node', id)) && nowMs - drainedAtMs > RETURN_MS)
         return `${id} is not drained`;
     } else if (!this.#isLost(holder)) return `${id} is up`;
+    return this.#copyFlaw(name, holder);
+  }
+
+  #copyFlaw(name: string, { id, disk }: Host): string | undefined {
     const copy = disk.volumes.get(name);
     const isStaged = [...disk.staged.keys()].some((key) => key.startsWith(`${name}/`));
     // The managers cannot know whether a task that a lost node has received has started.

@@ -13,8 +13,8 @@ export class Site extends Client {
   readonly world: World;
   #writes = 0;
 
-  static async open(workers = 3): Promise<Site> {
-    return new Site(await World.start({ managers: 0, workers }));
+  static async open(workers = 3, reportsStorage = false): Promise<Site> {
+    return new Site(await World.start({ managers: 0, workers, reportsStorage }));
   }
 
   private constructor(world: World) {
