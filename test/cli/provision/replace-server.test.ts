@@ -12,6 +12,7 @@ const SERIES = {
   OtherNodeKeys: [],
   OtherDataKeys: [],
   LeftNodeKeys: [],
+  Abandoned: [],
 };
 
 const nodeOf = (ID: string, Role: string, State = 'ready') => ({
