@@ -112,6 +112,8 @@ export class CarryDriver implements StoredDriver {
   async finish(attempt: Attempt): Promise<void> {
     const { store } = this.#deps;
     const carries = this.#carries;
+    // The final pass replaces the target, which another command can have given to a task before the stop.
+    for (const carry of carries) checkSites(store, this.#release, carry);
     for (const carry of carries) await this.#perform('finish', carry, attempt.signal);
     await attempt.write(() => {
       for (const carry of carries) checkSites(store, this.#release, carry);

@@ -735,6 +735,20 @@ test('a carry fails if another command has changed the mount in the meantime', a
   files.lost.length = 0;
 });
 
+test('a carry does not replace a target that another command has mounted in the meantime', async (t) => {
+  const { world, files } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.submit([writer('db', 'new')], KEEP);
+  // The simulated node fails the release with this error if it receives the final pass.
+  files.errors.set(CARRY_PATHS.finish, 'the target was replaced');
+  await world.client.update('shop_db', () => writer('db', 'new'));
+  t.regex((await world.untilEnded()).message, /another command has changed the mounts of shop_db/);
+  await untilReady(world);
+  await world.cluster.run(2_000);
+  // The other command has given up the writes in the first volume.
+  files.lost.length = 0;
+});
+
 test('a one-off task that has waited for a carry ends with advice', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
