@@ -196,6 +196,24 @@ test('replicas that share a written bind all continue with the copy that is chos
   t.deepEqual([site.nodes, site.holdersOf('media')], [[second, second], [second]]);
 });
 
+test('with the policy prefer, replicas leave a written bind only if its node is lost', async (t) => {
+  const site = await Site.open(3, true);
+  const labels = { ...COMPOSE, 'shoal.place-volume': 'prefer' };
+  const bind = bindVolumeName('shop', './uploads');
+  const first = await site.startWeb({ labels, data: [bind] });
+  await site.world.run(10_000);
+  await scale(site, 2);
+  // The scheduler avoids a node on which the tasks of a service keep failing.
+  for (let round = 0; round < 4; round++) {
+    site.world.host(first).tasks.kill();
+    await site.world.run(8_000);
+  }
+  t.deepEqual([site.nodes, site.holdersOf(bind)], [[first, first], [first]]);
+  await lose(site, first);
+  t.is(site.nodes.length, 2);
+  t.like(site.problem, { cause: leftDataCause(bind, first) });
+});
+
 test('two copies with the same name never move to one node', async (t) => {
   const site = await Site.open();
   await site.startWeb({ labels: {}, replicas: 2, data: ['uploads', 'other'] });

@@ -89,6 +89,7 @@ export const isLoose = cachedPerCommit((view: LocationView, copy: VolumeLocation
       if (isHostPath(volume) && policy === 'prefer') return true;
       if (data.sharing === 'one' || policy === 'require') return false;
       if (data.isScratch || isUnwritten(view, copy)) return true;
+      if (data.sharing === 'once-written') return false;
       return (
         policy === 'prefer' && !(service.spec?.mode?.$case === 'replicated' && isOnlyAndLeaving())
       );
