@@ -403,9 +403,8 @@ export class SlotData {
       // A scale-down ends the slot. A task that has already stopped is deleted at once.
       const isLast = () =>
         [...store.tasksOfService(object.serviceId)].every(({ slot }) => slot !== object.slot);
-      const hasEnded =
-        object.desiredState === TaskState.REMOVE || (action === 'remove' && isLast());
-      if (hasEnded && !object.fallbackFor) this.#end(object);
+      const isRemoved = object.desiredState === TaskState.REMOVE && !object.fallbackFor;
+      if (isRemoved || (action === 'remove' && isLast())) this.#end(object);
     }
   }
 
