@@ -15,7 +15,7 @@ import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster
 import { taskSpecOf } from '../../shared/model/volume/kept-mounts.ts';
 import { leftDataCause } from '../../shared/model/volume/left-data.ts';
 import { useOf, usesOfVolume, volumeKindOf } from '../../shared/model/volume/service-volumes.ts';
-import { unwrittenOn } from '../../shared/model/volume/unwritten.ts';
+import { unmergedOn, unwrittenOn } from '../../shared/model/volume/unwritten.ts';
 import { isTrusted, peerOf } from '../../shared/replication/record.ts';
 import { isUnselected } from '../../shared/volumes/backup-coverage.ts';
 import { volumeHealth } from '../../shared/volumes/health.ts';
@@ -102,7 +102,20 @@ export function dataLeftBehind(view: LocationView, service: Service): Finding {
         : `${oldest.nodeName} was removed, so ${restore}, or ${keep}`,
     };
   }
-  return {};
+  return unmergedVolume(view, service);
+}
+
+/** Detects an anonymous volume that has lost its slot to another one on the same node. Only its node's report lists it. */
+function unmergedVolume(view: LocationView, { id, keptMounts }: Service): Finding {
+  const [first] = [...(keptMounts ? view.all('node') : [])]
+    .flatMap((node) => unmergedOn(node, id).map((name) => ({ name, nodeId: node.id })))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+  if (first === undefined) return {};
+  const [{ name }, host] = [first, hostnameOf(view, first.nodeId)];
+  return {
+    cause: `two tasks of a replica have written to different volumes, and it runs without the files in volume ${name}, which is on ${host}`,
+    remedy: `mount that volume in a container on ${host} to copy the files that you need, and then run "shoal volume rm ${name} --node ${host}"`,
+  };
 }
 
 function isEmpty(view: LocationView, { nodeId, volume }: VolumeLocation): boolean {

@@ -3,6 +3,7 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { sameValue } from '../../shared/model/equal.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { boundServices } from '../../shared/model/volume/copy-records.ts';
+import { unmergedOn } from '../../shared/model/volume/unwritten.ts';
 import type { SubjectType } from '../../shared/problems/kinds.ts';
 import { problemId, problemOf } from '../../shared/problems/problem.ts';
 import { isSink } from '../integrations/events/settings.ts';
@@ -169,6 +170,9 @@ export class WorkQueue {
       for (const { serviceId } of one?.description?.memory?.kills ?? [])
         this.add('service', serviceId);
     this.#addEach('cluster', view.all('cluster'));
+    // The service of an unmerged volume may no longer run on its node.
+    if (!sameValue(unmergedOn(node), unmergedOn(previous)))
+      this.#addEach('service', view.all('service'));
     if (sameValue(node.description?.listeners, previous?.description?.listeners)) return;
     for (const key of [...listenerKeys(node), ...(previous ? listenerKeys(previous) : [])])
       this.#addEach('service', view.byKey('service', 'port', key));

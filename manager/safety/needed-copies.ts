@@ -6,7 +6,7 @@ import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { isLeftCopy } from '../../shared/model/volume/copy-records.ts';
 import { isOpenPhase } from '../../shared/model/volume/replacement.ts';
 import { usesOfVolume, type VolumeUse } from '../../shared/model/volume/service-volumes.ts';
-import { nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
+import { isUnmergedName, nameBeforeSetAside } from '../../shared/model/volume/volume-name.ts';
 import { isSuperseded } from '../../shared/volumes/retired-copies.ts';
 import { runningReleases } from '../model/services/releases.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
@@ -33,6 +33,8 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
   return (
     isUsed(view, volume, nodeId) ||
     isLeft ||
+    (isUnmergedName(volume) &&
+      [...view.all('service')].some(({ id }) => isUnmergedName(volume, id))) ||
     isCarried ||
     isOfService(view, volume) ||
     isOfReplacement(view, volume, nodeId)

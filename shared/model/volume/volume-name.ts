@@ -19,6 +19,18 @@ export function setAsideName(
   return `${name.slice(0, MAX_KEPT_LENGTH)}${suffix}${attempt > 1 ? `-${attempt}` : ''}`;
 }
 
+/** Returns the name for a written anonymous volume whose slot continues with the volume `name`, which lacks its files. */
+export function unmergedName(name: string, nowMs: number, attempt: number): string {
+  return setAsideName(name, nowMs, attempt).replace(/-outdated(?=-\d{8}[\d-]*$)/, '-unmerged');
+}
+
+/** Reports whether a name is a result of `unmergedName`. With `serviceId`, only the volumes of that service count. */
+export function isUnmergedName(name: string, serviceId?: string): boolean {
+  // The name of a kept mount contains the start of its service's id.
+  const isOwn = serviceId === undefined || name.includes(`-${serviceId.slice(0, 12)}-`);
+  return isOwn && /_anon-.*-unmerged-\d{8}[\d-]*$/.test(name);
+}
+
 /** Returns the name of the volume that receives the new content of another one. */
 export function stagedName(name: string, id: string): string {
   return `${name.slice(0, MAX_KEPT_LENGTH)}-new-${id.slice(-8)}`;

@@ -8,6 +8,7 @@ import { IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { isBindVolumeName, isKeptVolume } from '../../../../shared/model/volume/derived-volumes.ts';
+import { isUnmergedName } from '../../../../shared/model/volume/volume-name.ts';
 import type { Container } from '../../runtime/types.ts';
 import { writesOfContainer } from '../container-writes.ts';
 import { isOutdated } from '../copy-choice.ts';
@@ -245,7 +246,8 @@ export class UnwrittenVolumes implements WriteTracker {
 /** An anonymous volume that a deployment has named is data from its first start, because the file asks for it. */
 function canBeUnwritten(volume: Volume): boolean {
   const { name, setAsideFrom = name, labels, anonymous, damage } = volume;
-  const isDerived = isBindVolumeName(setAsideFrom) || isKeptVolume(setAsideFrom, labels);
+  const isDerived =
+    isBindVolumeName(setAsideFrom) || isKeptVolume(setAsideFrom, labels) || isUnmergedName(name);
   return (
     (isDerived || anonymous || IMAGE_VOLUME_LABEL in labels) && !damage && isPlainDirectory(volume)
   );

@@ -9,7 +9,7 @@ import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
-import { setAsideName } from '../../../../shared/model/volume/volume-name.ts';
+import { setAsideName, unmergedName } from '../../../../shared/model/volume/volume-name.ts';
 import type { SwapResult, VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
 import type { Container } from '../../runtime/types.ts';
@@ -103,7 +103,8 @@ export class VolumeCopies {
 
   /**
    * Gives a task's anonymous volume the name of its slot. If a volume with that name is in use or has recorded data, this
-   * one stays anonymous while `isInUse`, and is set aside afterwards. Returns undefined if it stays anonymous.
+   * one stays anonymous while `isInUse`. Returns undefined if it stays anonymous. Of two written volumes, the one without the
+   * slot's name becomes `NAME-unmerged-TIME`. It is not marked as outdated, because no other volume has its files.
    */
   async keepForSlot(
     volume: Volume,
@@ -124,24 +125,23 @@ export class VolumeCopies {
         !origin &&
         !wasMoved &&
         users.every(({ state }) => state.status === 'created');
-      const givesWay = async (other: Volume) =>
-        isOutdated(other) ||
-        isNew(other) ||
-        (isInUse && other.copyId === undefined) ||
-        isUnwritten?.(other);
-      if (present === undefined || (!users.some(isRunning) && (await givesWay(present)))) {
+      const isIdle = !users.some(isRunning);
+      const hasData =
+        present !== undefined &&
+        !(isOutdated(present) || isNew(present) || (isIdle && (await isUnwritten?.(present))));
+      const givesWay = !hasData || (isInUse && present.copyId === undefined);
+      const otherName = () => this.#asideName(name, unmergedName);
+      if (present === undefined || (isIdle && givesWay)) {
         // A task that is prepared with an unwritten copy gets this volume instead.
         const copyId = present && !isOutdated(present) ? present.copyId : undefined;
         if (present && copyId) await volumes.mark(present, { copyId: undefined });
-        await this.#setAside(name);
+        const newName = hasData ? otherName() : undefined;
+        await this.#setAside(name, newName);
+        const renamed = newName && (await volumes.recorded(newName));
+        if (renamed) await volumes.mark(renamed, { setAsideFrom: undefined });
         return volumes.giveName(volume, { ...wanted, copyId });
       }
-      if (isInUse) return undefined;
-      return volumes.giveName(volume, {
-        ...wanted,
-        name: this.#asideName(name),
-        setAsideFrom: name,
-      });
+      return isInUse ? undefined : volumes.giveName(volume, { ...wanted, name: otherName() });
     });
   }
 
@@ -404,12 +404,12 @@ export class VolumeCopies {
     log.info('renamed an outdated volume', { volume: name, newName });
   }
 
-  #asideName(name: string): string {
+  #asideName(name: string, nameOf = setAsideName): string {
     const { directory, clock } = this.#deps;
     const nowMs = clock.now();
     let attempt = 1;
-    while (existsSync(join(directory, setAsideName(name, nowMs, attempt)))) attempt++;
-    return setAsideName(name, nowMs, attempt);
+    while (existsSync(join(directory, nameOf(name, nowMs, attempt)))) attempt++;
+    return nameOf(name, nowMs, attempt);
   }
 
   async #asOnlyWriter(

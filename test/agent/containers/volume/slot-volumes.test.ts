@@ -13,6 +13,7 @@ import { systemClock, systemRandom } from '../../../../shared/io/system.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { nameInSlot } from '../../../../shared/model/volume/derived-volumes.ts';
 import { keptMountOf } from '../../../../shared/model/volume/kept-mounts.ts';
+import { isUnmergedName } from '../../../../shared/model/volume/volume-name.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { serviceFixture, taskOf } from '../../../support/objects.ts';
 import { partialFake } from '../../../support/partial-fake.ts';
@@ -72,7 +73,13 @@ function setUp(t: ExecutionContext) {
   const files = async () =>
     Object.fromEntries(
       (await volumes.listRecorded()).map(({ anonymous, setAsideFrom, name, mountpoint }) => [
-        anonymous ? 'anonymous' : setAsideFrom === NAME ? 'set aside' : name,
+        anonymous
+          ? 'anonymous'
+          : setAsideFrom
+            ? 'set aside'
+            : isUnmergedName(name, WEB.id)
+              ? 'unmerged'
+              : name,
         fs.readdirSync(mountpoint),
       ]),
     );
@@ -117,7 +124,16 @@ test('two tasks of a slot never get one volume, and neither loses its files', as
   old.set('exited');
   next.set('exited');
   await next.keep();
-  t.deepEqual(await files(), { [NAME]: ['first'], 'set aside': ['second'] });
+  t.deepEqual(await files(), { [NAME]: ['first'], unmerged: ['second'] });
+});
+
+test("the files of an exited task are not outdated if its running successor takes the slot's name", async (t) => {
+  const { start, files } = setUp(t);
+  const [old, next] = [await start('first'), await start('second')];
+  old.set('exited');
+  await old.keep();
+  await next.keep();
+  t.deepEqual(await files(), { [NAME]: ['second'], unmerged: ['first'] });
 });
 
 test('a prepared task gets the last writes of its predecessor', async (t) => {

@@ -10,6 +10,7 @@ import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { systemClock } from '../../../../shared/io/system.ts';
 import { ANONYMOUS_VOLUME_LABEL, IMAGE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { bindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import { unmergedName } from '../../../../shared/model/volume/volume-name.ts';
 import type { ShippedEntry } from '../../../../shared/shipped/archive.ts';
 import { containerConfig } from '../../../support/container-config.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
@@ -319,4 +320,14 @@ test('sweep() removes an outdated copy only if it holds no data and is not runni
   await node.copies.sweep();
   const kept = (await node.volumes.list()).map(({ name }) => name);
   t.deepEqual(kept.sort(), [current.name, running.name, written.name]);
+});
+
+test('an unmerged volume is reported as written', async (t) => {
+  const node = await volumeNode(t);
+  const volume = await node.volumes.ensure('');
+  write(volume.mountpoint, 'photo');
+  const origin = { formerName: volume.name, taskId: 't1', target: '/data', isOfImage: false };
+  const name = unmergedName(anonymous(1), 0, 1);
+  const unmerged = await node.volumes.giveName(volume, { name, labels: {}, origin });
+  await follow(t, node.unwritten).reaches([], [unmerged]);
 });

@@ -1,7 +1,9 @@
 import test, { type ExecutionContext } from 'ava';
 import { isUpToDate } from '../../../../manager/model/services/spec-change.ts';
 import { runRecorder } from '../../../../manager/operations/local-volumes/recorder.ts';
+import { dataLeftBehind } from '../../../../manager/problems/data.ts';
 import { tieOf } from '../../../../manager/safety/home.ts';
+import { isNeededCopy } from '../../../../manager/safety/needed-copies.ts';
 import { canStartFirst } from '../../../../manager/safety/slot-writers.ts';
 import { DirtyCheck } from '../../../../manager/scheduling/orchestrator/dirty.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
@@ -15,6 +17,7 @@ import {
 import { silentLog } from '../../../../shared/log.ts';
 import { nameInSlot } from '../../../../shared/model/volume/derived-volumes.ts';
 import { keptMountOf } from '../../../../shared/model/volume/kept-mounts.ts';
+import { unmergedName } from '../../../../shared/model/volume/volume-name.ts';
 import { nodeFixture, serviceFixture, taskOf } from '../../../support/objects.ts';
 import { storeFixture } from '../../../support/store.ts';
 
@@ -110,4 +113,17 @@ test("a node cannot add a mount for another node's task, or choose its volume", 
   const reports = [{ nodeId: 'n2' }, { name: 'db' }, { target: '/' }, { target: '/{{.Node.ID}}' }];
   for (const fields of reports) await report(task, fields);
   t.deepEqual([copies(), service().keptMounts], [[], undefined]);
+});
+
+test('an unmerged volume is reported and kept from a prune until it is removed', async (t) => {
+  const [old, next] = [replica(1, 'n1', TaskState.SHUTDOWN), replica(1, 'n1')];
+  const { store, report, service } = await setUp(t, [old, next]);
+  await report(next);
+  const name = unmergedName(nameInSlot(keptMountOf(old, '/data', true).source, 1), 0, 1);
+  await report(old, { name });
+  t.regex(dataLeftBehind(store, service()).remedy ?? '', new RegExp(`"shoal volume rm ${name} `));
+  t.deepEqual(dataLeftBehind(store, { ...service(), id: 'another' }), {});
+  t.true(isNeededCopy(store, name, 'n1'));
+  await report(next);
+  t.deepEqual(dataLeftBehind(store, service()), {});
 });
