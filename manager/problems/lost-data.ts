@@ -16,6 +16,7 @@ import { isOnNode } from '../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { sharesOneCopy } from '../../shared/model/volume/copies.ts';
 import { dataText } from '../../shared/model/volume/left-data.ts';
+import { stayingText } from '../../shared/model/volume/one-copy-text.ts';
 import { retiredText } from '../../shared/reasons/text.ts';
 import { displayName, nodeReference } from '../model/find.ts';
 import { isDown, meets } from '../model/nodes/node-state.ts';
@@ -23,7 +24,7 @@ import { availabilityGroupOf, otherMembersOf } from '../model/services/availabil
 import { hostnameOf } from '../model/volumes/claims.ts';
 import { lastScheduledBackup } from '../model/volumes/last-backups.ts';
 import { isSpread, nameOf, usersOf } from '../model/volumes/locations/bindings.ts';
-import { currentCopies } from '../model/volumes/locations/copies.ts';
+import { currentCopies, isUnwritten } from '../model/volumes/locations/copies.ts';
 import { needOf } from '../model/volumes/locations/need.ts';
 import { hasRivalCopies, hostPathsOf, placedLocations } from '../model/volumes/locations/placed.ts';
 import { oneCopyLimit } from '../model/volumes/locations/service-copies.ts';
@@ -94,10 +95,23 @@ export function pendingDataRemedy(
     ({ serviceId, slot, nodeId }) =>
       serviceId === service.id && slot !== task.slot && nodeId !== '',
   );
-  const limit = hasReplica ? oneCopyLimit(view, service) : undefined;
+  const limit = hasReplica
+    ? (oneCopyLimit(view, service) ?? perNodeLimit(view, service, set))
+    : undefined;
   const paths = hostPathsOf(set);
   if (limit !== undefined || paths.length === 0) return limit;
   return `run "shoal service explain ${nameOf(service)}" for the reason on ${copy.nodeName}, or ${pathChoices(view, set, paths)}`;
+}
+
+/** Describes the copy that more replicas share than `max_replicas_per_node` allows on its node. */
+function perNodeLimit(view: ReadView, service: Service, set: VolumeSet): string | undefined {
+  const max = service.spec?.task?.placement?.maxReplicasPerNode ?? 0;
+  const name = nameOf(service);
+  const [{ volume: source } = { volume: '' }] = placedLocations(set)
+    .filter(({ bindings }) => bindings.filter((one) => one.service === name).length > max)
+    .sort((a, b) => Number(isUnwritten(view, a)) - Number(isUnwritten(view, b)));
+  if (max === 0 || source === '') return undefined;
+  return stayingText({ service: name, source, waits: true }, perNodeChoice(service, source));
 }
 
 /** With `--keep-volumes` and during a reboot, the wait is planned. */

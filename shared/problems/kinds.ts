@@ -214,15 +214,15 @@ const TABLE = {
     subject: 'service',
     severity: 'critical',
     condition:
-      'A task runs without data that it has written on another node. This happens after a choice such as `shoal.place-volume: prefer` or `x-copies`, or if a node was lost before it had reported the first write to a volume. The problem ends when you choose which copy to use with `shoal volume use`.',
+      'A task runs without data that it has written on another node. This happens after a choice such as `shoal.place-volume: prefer` or `x-copies`, or if a node was lost before it had reported the first write to a volume. It also happens if a scale-down removes the last replica that uses one of several [separate copies](local-volumes.md#copies-of-replicas), unless the service has chosen them. The problem ends when you choose which copy to use with `shoal volume use`. If two tasks of a replica have written to different [anonymous volumes](compose.md#anonymous-volumes) on one node, it ends when you remove the volume `NAME-unmerged-TIME`.',
     delayMs: 0,
     remedy: 'choose a copy with "shoal volume use VOLUME NODE"',
   },
   'copies-separate': {
     subject: 'service',
-    severity: 'info',
+    severity: 'warning',
     condition:
-      'The replicas of a service should share one copy of a volume or a host path, but have written to [separate copies](local-volumes.md) on several nodes. Shoal keeps those copies, because it cannot merge them. The problem ends when you choose one copy, or set `x-copies: per-node`.',
+      'The replicas of a service should share one copy of their data, but have written to [separate copies](local-volumes.md#copies-of-replicas) on several nodes. Shoal keeps those copies, because it cannot merge them. This happens if tasks on several nodes write their first files to a shipped bind at the same moment. For a named volume or a host path, whose copies are from an earlier release or setting, the severity is info. The problem ends when you choose one copy, or set `x-copies: per-node`. If a copy loses its last replica before that, Shoal reports it as `data-left-behind`.',
     delayMs: 0,
     remedy: 'choose a copy with "shoal volume use VOLUME NODE"',
   },

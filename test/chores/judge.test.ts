@@ -136,15 +136,20 @@ test('a host path keeps the services that share storage with its service, and no
 test('the only true alert about data is that of a task that waits for an absent host', (t) => {
   const project = projectOf(service('web', 1, mount('named')));
   const before = { web: [running(1, 'h1')] };
-  const alerts: Alert[] = ['data-unavailable', 'data-left-behind', 'backup-missing'].map(
-    (kind) => ({ kind, cause: 'h1' }),
-  );
+  const alerts: Alert[] = [
+    'data-unavailable',
+    'data-left-behind',
+    'copies-separate',
+    'backup-missing',
+  ].map((kind) => ({ kind, cause: 'h1' }));
   t.deepEqual(findingsOf(project, before, before, { alerts }), [
     'status reports data-unavailable: h1',
     'status reports data-left-behind: h1!',
+    'status reports copies-separate: h1!',
   ]);
   const away = { host: 'h1', absence: 'down', before } as const;
   t.deepEqual(findingsOf(project, before, { web: [waiting(1)] }, { alerts, away }), [
     'status reports data-left-behind: h1!',
+    'status reports copies-separate: h1!',
   ]);
 });

@@ -120,7 +120,8 @@ function falseAlerts({ alerts, shoal, away }: Situation): Finding[] {
   const isAnyWaiting = Object.values(shoal).some((all) => all.some(({ running }) => !running));
   return alerts.flatMap(({ kind, cause }) => {
     const isAboutWaiting = kind === 'data-unavailable';
-    if (!kind.startsWith('data-') || (isAboutWaiting && away && isAnyWaiting)) return [];
+    const isAboutData = kind.startsWith('data-') || kind === 'copies-separate';
+    if (!isAboutData || (isAboutWaiting && away && isAnyWaiting)) return [];
     // The managers need a moment to end the alert of a task that no longer waits.
     return [{ text: `status reports ${kind}: ${cause}`, isFinal: !isAboutWaiting }];
   });

@@ -2,13 +2,14 @@ import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 
 import { get } from 'node:http';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { Host } from '../e2e/support/cluster.ts';
 import { until } from '../support/until.ts';
 import type { Author } from './author.ts';
 import type { EditHosts } from './hosts.ts';
 import { SEED_FILE, SETTINGS } from './project.ts';
-import type { Container, DataMount, Report, Snapshot } from './snapshot.ts';
+import type { Container, DataMount, Problem, Report, Snapshot } from './snapshot.ts';
 
 const SETTLE_MS = 60_000;
 /** A proxy holds the requests for a service that has no task. */
@@ -60,6 +61,18 @@ export class Observer {
       return own.every(({ variables }) => variables[variable] === value) && snapshot;
     };
     return until(`${service} to be updated`, updated, SETTLE_MS);
+  }
+
+  /** Returns the problems of the stack's services, without those that are only advice. */
+  async problems(): Promise<Problem[]> {
+    const { manager } = this.#hosts;
+    const { Problems } = await this.#hosts.request<ProblemsJson>(manager, 'GET', '/problems');
+    return Problems.filter(
+      ({ Object: { Stack }, Severity }) => Stack === this.#author.stack && Severity !== 'info',
+    ).map(({ Object: { Name }, Kind: kind, Cause: cause, Remedy: remedy }) => ({
+      service: this.#short(Name),
+      ...{ kind, cause, remedy },
+    }));
   }
 
   /** Looks into the containers of the last snapshot again. */

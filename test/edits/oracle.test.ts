@@ -1,5 +1,5 @@
 import test from 'ava';
-import { checkRefusal, checkSuccess, type Rule, type Success } from './oracle.ts';
+import { checkCopies, checkRefusal, checkSuccess, type Rule, type Success } from './oracle.ts';
 import type { Container, DataMount, Snapshot } from './snapshot.ts';
 
 const DATA: DataMount = {
@@ -123,4 +123,16 @@ test('the oracle rejects an unnamed file, a printed value and a refusal with an 
   t.deepEqual(rulesOf('VAR5=value-6', {}), ['output']);
   t.deepEqual(checkRefusal(stackOf([DB]), stackOf([DB]), ''), []);
   t.like(checkRefusal(stackOf([DB]), withDb({}), ''), [{ rule: 'refusal' }]);
+});
+
+test('rows that replicas do not see need the problem that describes them', (t) => {
+  const other = { ...SECOND, host: 'h2', mounts: [{ ...DATA, rows: ['row2'] }] };
+  const split = stackOf([DB, other]);
+  const isAccepted = (after: Snapshot, kind: string) =>
+    checkCopies(split, after, [{ service: 'db4', kind, cause: 'h1, h2', remedy: '' }]).length === 0;
+  const kinds = ['copies-separate', 'data-left-behind', 'crash-loop'];
+  const acceptedFor = (after: Snapshot) => kinds.filter((kind) => isAccepted(after, kind));
+  t.deepEqual(acceptedFor(split), ['copies-separate']);
+  t.deepEqual(acceptedFor(stackOf([DB, SECOND])), ['data-left-behind']);
+  t.deepEqual(acceptedFor(stackOf([DB])), ['data-left-behind']);
 });

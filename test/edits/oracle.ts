@@ -2,12 +2,13 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { Announcement } from './output.ts';
-import type { Container, DataMount, Snapshot } from './snapshot.ts';
+import type { Container, DataMount, Problem, Snapshot } from './snapshot.ts';
 
 export type Rule =
   | 'data-deleted'
   | 'data-replaced'
   | 'data-unmounted'
+  | 'data-hidden'
   | 'secret-returned'
   | 'port'
   | 'host-name'
@@ -73,6 +74,35 @@ export function checkRefusal(before: Snapshot, after: Snapshot, output: string):
     text: 'the command failed after it had changed the stack',
   } as const;
   return [...(isDeepStrictEqual(before, after) ? [] : [changed]), ...checkPrivacy(output)];
+}
+
+/**
+ * Checks that each container sees the rows that its service had in a volume, as in Compose, or that a problem reports the
+ * difference. Tasks on several hosts can write to a shipped bind before it ties them to one.
+ */
+export function checkCopies(
+  before: Snapshot,
+  after: Snapshot,
+  problems: readonly Problem[],
+): Violation[] {
+  return before.containers.flatMap(({ service, mounts }) =>
+    mounts.flatMap(({ volume, rows, isWritable }): Violation[] => {
+      const users = after.containers
+        .filter((each) => each.service === service || volume.includes('_bind-'))
+        .flatMap(({ host, mounts }) =>
+          mounts.filter((each) => each.volume === volume).map((each) => ({ ...each, host })),
+        );
+      const blind = users.filter((each) => rows.some((row) => !each.rows.includes(row)));
+      if (!isWritable || blind.length === 0) return [];
+      const isReported = problems.some(({ kind, cause, ...problem }) =>
+        blind.length === users.length
+          ? kind === 'data-left-behind' && (problem.service === service || cause.includes(volume))
+          : kind === 'copies-separate' && users.every(({ host }) => cause.includes(host)),
+      );
+      const text = `${rows.join(', ')} of ${service} in ${volume} is missing on ${blind[0]?.host}, and status does not report that`;
+      return isReported ? [] : [{ rule: 'data-hidden', text }];
+    }),
+  );
 }
 
 function checkPrivacy(output: string): Violation[] {

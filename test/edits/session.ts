@@ -8,11 +8,12 @@ import { messageOf } from '../../shared/errors.ts';
 import { BOUNDS } from '../e2e/support/cluster.ts';
 import { SeededRandom } from '../sim/random.ts';
 import { TEST_CACHE } from '../support/programs.ts';
+import { until } from '../support/until.ts';
 import { Author, OFFICIAL_IMAGE } from './author.ts';
 import { editAtRandom, MAX_REPLICAS } from './edits.ts';
 import type { EditHosts, Result } from './hosts.ts';
 import { Observer, rowsIn, rowsOnDisk } from './observer.ts';
-import { checkRefusal, checkSuccess, type Violation } from './oracle.ts';
+import { checkCopies, checkRefusal, checkSuccess, type Violation } from './oracle.ts';
 import {
   ALLOW,
   Announcement,
@@ -24,10 +25,11 @@ import {
 } from './output.ts';
 import { filesOf, HANG_VARIABLE, OVERRIDE_FILE, SEED_FILE } from './project.ts';
 import { checkServed } from './served.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { Container, DataMount, Snapshot } from './snapshot.ts';
 
 const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
 const MAX_EDITS_PER_DEPLOYMENT = 4;
+const COPIES_MS = 60_000;
 const TIMEOUT = '--timeout=2m';
 /** A routed task that does not respond holds up its release until the timeout. A published port has a limit of its own. */
 const HANG_TIMEOUT = '--timeout=20s';
@@ -56,6 +58,8 @@ export type SeedResult = Readonly<{
 
 /** The hash of each service in `docker compose config`. */
 type Hashes = Readonly<Record<string, string>>;
+
+type Write = Readonly<{ container: Container; mount: DataMount; row: string }>;
 
 class Failure extends Error {
   readonly violations: readonly Violation[];
@@ -193,10 +197,14 @@ class Session {
     );
     if (binds.length === 0) return;
     const { name, source, path } = this.#hazards.pick(binds);
-    for (const container of this.#state.containers.filter(({ service }) => service === name))
-      for (const mount of container.mounts.filter((one) => one.path === path && one.isWritable))
-        await this.#observer.write(container, mount, `row${++this.#rows}`);
-    this.#state = { ...this.#state, containers: this.#observer.containers() };
+    const writes = this.#state.containers
+      .filter(({ service }) => service === name)
+      .flatMap((container) =>
+        container.mounts
+          .filter((one) => one.path === path && one.isWritable)
+          .map((mount) => ({ container, mount, row: `row${++this.#rows}` })),
+      );
+    await this.#write(writes);
     this.#transcript.push(`# change ./${source}/${SEED_FILE} after ${name} has written to ${path}`);
     author.project.files[`${source}/${SEED_FILE}`] = author.value();
     await this.#redeploy(['deploy', TIMEOUT], 'edit of a written bind');
@@ -248,6 +256,11 @@ class Session {
         .filter(({ isWritable }) => random.chance(0.6) && isWritable)
         .map((mount) => ({ container, mount, row: `row${++this.#rows}` })),
     );
+    await this.#write(writes);
+  }
+
+  /** Writes rows at the same moment. The first write to a bind restarts its other users, which is no effect of the next command. */
+  async #write(writes: readonly Write[]): Promise<void> {
     if (writes.length === 0) return;
     for (const { container, mount, row } of writes) {
       const { service, slot, host } = container;
@@ -256,7 +269,38 @@ class Session {
     await Promise.all(
       writes.map((each) => this.#observer.write(each.container, each.mount, each.row)),
     );
-    this.#state = { ...this.#state, containers: this.#observer.containers() };
+    const rowsOf = (mount: DataMount) =>
+      writes.flatMap((one) => (one.mount === mount ? one.row : []));
+    const containers = this.#state.containers.map((container) => ({
+      ...container,
+      mounts: container.mounts.map((one) => ({ ...one, rows: [...one.rows, ...rowsOf(one)] })),
+    }));
+    await this.#awaitCopies({ ...this.#state, containers });
+  }
+
+  /** Waits until the rows of a snapshot are visible or reported. Then gives up those that were left behind, as `status` offers. */
+  async #awaitCopies(before: Snapshot): Promise<void> {
+    let violations: Violation[] = [];
+    const isExplained = async () => {
+      this.#state = await this.#observer.settled();
+      violations = checkCopies(before, this.#state, await this.#observer.problems());
+      return violations.length === 0;
+    };
+    await until('the copies to be joined or reported', isExplained, COPIES_MS).catch((error) => {
+      throw violations.length > 0 ? new Failure(violations) : error;
+    });
+    const isResolved = async () => {
+      const left = (await this.#observer.problems()).find(
+        ({ kind }) => kind === 'data-left-behind',
+      );
+      const [, command] = /"shoal ([^"]+)" to (?:keep|continue)/.exec(left?.remedy ?? '') ?? [];
+      if (command === undefined) return left === undefined;
+      this.#transcript.push(`# status reports that ${left?.service} has ${left?.cause}`);
+      this.#events.push('followed data-left-behind');
+      await this.#shoal(command.split(' '));
+      return false;
+    };
+    await until('the remedy to end data-left-behind', isResolved, COPIES_MS);
   }
 
   /** Returns false if the user has given up. */
@@ -418,6 +462,8 @@ class Session {
         violations.push({ rule: 'refusal', text: `the refused command left ${object}` });
     }
     if (violations.length > 0) throw new Failure(violations);
+    // A destructive change has named the rows that it gives up.
+    if (result.code === 0) await this.#awaitCopies(args.includes(ALLOW) ? this.#state : before);
     this.#events.push(result.code === 0 ? (args[0] ?? '') : 'refused');
     return result;
   }

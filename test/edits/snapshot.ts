@@ -26,6 +26,9 @@ export type Container = Readonly<{
   mounts: readonly DataMount[];
 }>;
 
+/** A problem of one of the stack's services in `shoal status`. */
+export type Problem = Readonly<{ service: string; kind: string; cause: string; remedy: string }>;
+
 export type Snapshot = Readonly<{
   containers: readonly Container[];
   /** The services that exist without a container, and therefore answer on no port. */

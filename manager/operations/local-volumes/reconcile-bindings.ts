@@ -5,18 +5,25 @@ import {
   type Service,
   type Task,
   TaskState,
+  type VolumeLocation,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { hasCacheVolumes } from '../../../shared/model/volume/classify.ts';
+import { isBindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isOnFileServer } from '../../../shared/model/volume/file-servers.ts';
 import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { bindOn, rebind } from '../../model/volumes/locations/assignment.ts';
-import { copyOf, nameOf } from '../../model/volumes/locations/bindings.ts';
-import { boundCopy } from '../../model/volumes/locations/copies.ts';
+import { copyOf, isLoose, nameOf, usersOf } from '../../model/volumes/locations/bindings.ts';
+import { boundCopy, isUnwritten, isWritten } from '../../model/volumes/locations/copies.ts';
 import type { CopyDraft } from '../../model/volumes/locations/records.ts';
-import { dataSlotOf, slotCount, slotData } from '../../model/volumes/locations/slot-volumes.ts';
+import {
+  dataSlotOf,
+  slotCount,
+  slotData,
+  wantsOneCopy,
+} from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive } from '../../model/volumes/locations/volume-set.ts';
 import { canStayApart } from '../../safety/home.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -84,7 +91,7 @@ function reconcileSlot(
   }
 }
 
-/** Frees the copies of the slots that a scale-down has removed, so that any later slot can get them. */
+/** Frees the copies of the slots that a scale-down has removed, so that any later slot can get them. Data to which no slot returns is left behind. */
 function freeRemovedSlots(
   view: ReadView,
   draft: CopyDraft,
@@ -102,7 +109,39 @@ function freeRemovedSlots(
     const kept = copy.bindings.filter(
       (one) => one.service !== name || one.slot === 0 || slots.has(one.slot) || !isShared(one.slot),
     );
-    if (kept.length < copy.bindings.length)
-      draft.bind(draft.update(copy, { bindings: kept }), { service: name, slot: 0 });
+    const isFreed = kept.length < copy.bindings.length;
+    if (isFreed) draft.bind(draft.update(copy, { bindings: kept }), { service: name, slot: 0 });
+    // A node can report the write to a bind after the slot is gone.
+    const canHaveData = isFreed
+      ? !isUnwritten(view, copy)
+      : isBindVolumeName(copy.volume) && isWritten(view, copy);
+    if (canHaveData) leaveIfUnused(view, draft, service, draft.get(id) ?? copy, slots);
   }
+}
+
+/**
+ * Leaves a copy that no slot uses, unless a service has chosen separate copies. Added replicas join the copy that is in use, so
+ * the data would stay hidden without the problem `data-left-behind`.
+ */
+function leaveIfUnused(
+  view: ReadView,
+  draft: CopyDraft,
+  service: Service,
+  copy: VolumeLocation,
+  slots: ReadonlySet<number>,
+): void {
+  const { volume, nodeId, bindings, move, isArriving, start } = copy;
+  if (bindings.some((one) => one.slot > 0 && view.byName('service', one.service))) return;
+  // The operator has restored or chosen a copy with `ADOPT`.
+  if (nodeId === '' || move || isArriving || start === CopyStart.ADOPT) return;
+  if (isHostPath(volume) && isLoose(view, copy)) return;
+  const users = usersOf(view, copy);
+  const data = users.find((one) => one.service.id === service.id)?.data;
+  if (data === undefined || data.isOfSlot) return;
+  if (users.some((one) => !wantsOneCopy(one.service) || one.data.isScratch)) return;
+  if (data.sharing === 'separate') return;
+  const used = [...slots].sort((a, b) => a - b).map((slot) => copyOf(view, service, slot, data));
+  const next = used[0] && draft.get(used[0].id);
+  if (next?.nodeId && used.every((one) => one?.id !== copy.id))
+    draft.merge(draft.update(copy, { bindings: [] }), next, 'leave');
 }

@@ -20,11 +20,28 @@ const CONSEQUENCES: Readonly<Record<OneCopyObstacle, string>> = {
   reservations: ', and no node has the capacity for all their reservations',
 };
 
-export function oneCopyText({ service, source, obstacle }: OneCopyLimit): string {
-  // A Compose file has no entry for the volume of a bind.
-  const isBind = isHostPath(source) || isBindVolumeName(source);
-  const choice = isBind
+/** A Compose file has no entry for the volume of a bind. */
+const perNodeSetting = (source: string): string =>
+  isHostPath(source) || isBindVolumeName(source)
     ? `the service label ${PLACE_COPIES_LABEL}=per-node`
     : '"x-copies: per-node"';
+
+/**
+ * Explains why replicas that already share a copy do not spread. A limit of replicas per node keeps them from sharing the node,
+ * and `per-node` lets them leave the copy, so they need both. `choice` replaces the text about `per-node`.
+ */
+export function stayingText(
+  { service, source, waits }: Readonly<{ service: string; source: string; waits: boolean }>,
+  choice = `set ${perNodeSetting(source)}`,
+): string {
+  const stay = `the replicas of ${service} stay on the node with the copy of ${dataText(source)} that they share`;
+  const spread = 'To start them on other nodes without that data, also';
+  return waits
+    ? `${stay}, so those above max_replicas_per_node wait. Remove that limit to keep them together. ${spread} ${choice}`
+    : `${stay}, and only added replicas get their own. ${spread} set "max_replicas_per_node: 1"`;
+}
+
+export function oneCopyText({ service, source, obstacle }: OneCopyLimit): string {
+  const choice = perNodeSetting(source);
   return `all replicas of ${service} run on the node that has ${dataText(source)}${obstacle ? CONSEQUENCES[obstacle] : ''}. To spread them, keep the files on a file server or in object storage, or set ${choice} if each node can have its own`;
 }

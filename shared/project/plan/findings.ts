@@ -68,11 +68,12 @@ type Fields = {
   'data-replaced': Replaced & { from: Storage; isNew: boolean };
   /** `to` takes the path of an anonymous volume, which is deleted with its task. */
   'data-deleted': Replaced;
-  /** The service has its copy of `data` on `node`, and has to share one with `others`, which have theirs on other nodes. They can be its own replicas. */
+  /** The service has its copy of `data` on `node`, and has to share one with `others`, which have theirs on other nodes. They can be its own replicas. `successor` is the service's new name, if it continues with fewer replicas or on one node. */
   'copy-replaced': AtPath & {
     data: Storage;
     node: string;
     others: readonly Readonly<{ service: string; node: string }>[];
+    successor?: string;
     isStopped?: true;
   };
   /** The new constraints exclude the `nodes` on which a host path has the service's data. */
@@ -108,6 +109,8 @@ type Fields = {
   'empty-replicas': OfService & { data: readonly Storage[] };
   /** The replicas have to run on the node that has `data`, but cannot all run there. */
   'replicas-cannot-fit': OfService & { data: Storage; obstacle: OneCopyObstacle };
+  /** Replicas that share one copy of `data` get a setting for separate copies, but stay with it. `waits` is set if some of them then cannot run. */
+  'replicas-stay': OfService & { data: Storage; waits: boolean };
   /** `isDatabaseUpgrade` is set if a database can get another major version. */
   'image-with-data': OfService & {
     from: string;
@@ -226,6 +229,7 @@ const CLASSES = {
   'second-writer': 'surprising',
   'empty-replicas': 'surprising',
   'replicas-cannot-fit': 'surprising',
+  'replicas-stay': 'surprising',
   'image-with-data': 'surprising',
   'database-emptied': 'surprising',
   'files-deleted': 'surprising',

@@ -5,13 +5,14 @@ import { PLACE_GROUP_LABEL } from '../../labels/names.ts';
 import { sharesOneCopy } from '../../model/volume/copies.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
-import { commonPlaces, hasSeparateCopies } from './one-copy.ts';
+import { commonPlaces, hasSeparateCopies, stayingPlaces } from './one-copy.ts';
 import { constrainedPaths } from './placement.ts';
 import {
   holdsData,
   isOfSlot,
   isPerNode,
   isPersistent,
+  isSame,
   type Place,
   placeAt,
   placesOf,
@@ -49,6 +50,31 @@ export function groupCopyFindings(transition: Transition, facts: Facts): Finding
     const stopped = owner.replicas === 0 && { isStopped: true as const };
     const fields = { path: place.path, data: place.storage, node: own.nodeName, others: rivals };
     return [{ code: 'copy-replaced', service: owner.name, ...fields, ...stopped }];
+  });
+}
+
+/**
+ * Finds the copies that a renamed service does not inherit, because it has fewer replicas or runs on one node. The managers
+ * cannot report them afterwards, because their service is gone.
+ */
+export function successorFindings({ before, after }: Transition, facts: Facts): Finding[] {
+  const created = absentFrom(after, before);
+  const removed = absentFrom(before, after).filter((one) => !hasSeparateCopies(one));
+  return removed.flatMap((now) => {
+    const { name: service, replicas = 0 } = now;
+    const inheritsAll = (one: ServiceView) =>
+      (one.replicas ?? replicas) >= replicas && !sharesOneCopy(one.labels) && !groupOf(one);
+    const places = commonPlaces(now).filter(isPersistent);
+    return places.flatMap((place): Finding[] => {
+      const { path, storage: data } = place;
+      const [own, ...others] = (facts.volumeCopies ?? [])
+        .filter((one) => one.service === service && one.volume === data.name)
+        .map(({ nodeName: node }) => ({ service, node }));
+      const heirs = created.filter((one) => placesOf(one).some((next) => isSame(next, place)));
+      const successor = heirs.some(inheritsAll) ? undefined : heirs[0]?.name;
+      if (own === undefined || others.length === 0 || successor === undefined) return [];
+      return [{ code: 'copy-replaced', service, path, data, node: own.node, others, successor }];
+    });
   });
 }
 
@@ -104,6 +130,9 @@ export function copiesInQuestion(transition: Transition): Map<string, Set<string
       commonPlaces(now)
         .filter(isPersistent)
         .map((place) => ({ place, owners: [now.name] })),
+    ),
+    ...updatesOf(transition).flatMap((update) =>
+      stayingPlaces(update).map((place) => ({ place, owners: [update.before.name] })),
     ),
     ...constrainedPaths(transition),
   ];

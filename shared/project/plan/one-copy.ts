@@ -1,15 +1,24 @@
 // Finds the services whose replicas have to run on one node, because they share one copy of their data.
 
-import { PLACE_GROUP_LABEL, PLACE_PREFIX, STACK_LABEL } from '../../labels/names.ts';
+import {
+  PLACE_GROUP_LABEL,
+  PLACE_PREFIX,
+  PLACE_VOLUME_LABEL,
+  STACK_LABEL,
+} from '../../labels/names.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
-import { isScratchTarget } from '../../model/volume/classify.ts';
-import { defaultsToOneCopy, sharesOneCopy } from '../../model/volume/copies.ts';
+import { hasCacheVolumes, isScratchTarget } from '../../model/volume/classify.ts';
+import {
+  defaultsToOneCopy,
+  hasChosenSeparateCopies,
+  sharesOneCopy,
+} from '../../model/volume/copies.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import type { OneCopyObstacle } from '../../model/volume/one-copy-text.ts';
 import { databaseKindOf, databaseOfView, dataDirectoryOf } from './database-kinds.ts';
-import type { Facts, Transition } from './facts.ts';
+import { type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding } from './findings.ts';
-import { isOfSlot, isPerNode, isPersistent, type Place, placesOf } from './places.ts';
+import { isOfSlot, isPerNode, isPersistent, isSame, type Place, placesOf } from './places.ts';
 import { type Capacity, hasSeveralTasks, type ServiceView } from './service-view.ts';
 
 /** Reports whether the replicas of a service get the copy of whichever node they run on. */
@@ -48,6 +57,40 @@ export function oneCopyFindings({ before, after }: Transition, facts: Facts): Fi
     return isWorse ? [{ code: 'replicas-cannot-fit', ...fields, obstacle }] : [];
   });
 }
+
+/** Returns the places of replicas that share one copy now, and get only one of the two settings that make them spread. */
+export function stayingPlaces({ before, after }: Update): Place[] {
+  const { labels, replicas = 0, maxReplicasPerNode = 0 } = after;
+  const count = Math.min(before.replicas ?? 0, replicas);
+  if (count < 2 || after.mode !== 'replicated' || hasCacheVolumes(labels)) return [];
+  if (hasSeparateCopies(before) || !hasSeparateCopies(after)) return [];
+  const isLimited = maxReplicasPerNode > 0 && maxReplicasPerNode < count;
+  if (isLimited === canLeaveCopy(after)) return [];
+  return commonPlaces(after).filter(
+    (place) =>
+      !isScratchTarget(place.path) && commonPlaces(before).some((now) => isSame(now, place)),
+  );
+}
+
+export function stayingFindings(transition: Transition, facts: Facts): Finding[] {
+  return updatesOf(transition).flatMap((update): Finding[] => {
+    const { before, after } = update;
+    const place = stayingPlaces(update).find(({ storage: { name } }) => {
+      const { length } = (facts.volumeCopies ?? []).filter(
+        (one) => one.service === before.name && one.volume === name,
+      );
+      // Only copies with data are listed, but a named volume also ties its replicas while it is empty.
+      return length === 1 || (length === 0 && tyingPlace(before, facts)?.storage.name === name);
+    });
+    const waits = !canLeaveCopy(after);
+    return place
+      ? [{ code: 'replicas-stay', service: after.name, data: place.storage, waits }]
+      : [];
+  });
+}
+
+const canLeaveCopy = ({ labels }: ServiceView): boolean =>
+  hasChosenSeparateCopies(labels) || labels[PLACE_VOLUME_LABEL]?.trim() === 'prefer';
 
 function hasDatabaseFiles(service: ServiceView, { mount }: Place): boolean {
   const kind = databaseKindOf(service);

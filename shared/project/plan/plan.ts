@@ -5,10 +5,15 @@ import { databaseFindings } from './databases.ts';
 import { differencesOf, summaryOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
 import { byClass, type Finding, ofClass, type Storage } from './findings.ts';
-import { copiesInQuestion, groupCopyFindings, joinedVolumes } from './group-copies.ts';
+import {
+  copiesInQuestion,
+  groupCopyFindings,
+  joinedVolumes,
+  successorFindings,
+} from './group-copies.ts';
 import { otherEnvFiles, overwrittenChanges, unusedFormerVolumes } from './history.ts';
 import { withKeptVolumes } from './kept-volumes.ts';
-import { oneCopyFindings } from './one-copy.ts';
+import { oneCopyFindings, stayingFindings } from './one-copy.ts';
 import { constrainedPaths, leftPathFindings } from './placement.ts';
 import type { ServiceView } from './service-view.ts';
 import { settingFindings } from './settings.ts';
@@ -28,6 +33,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...(isChanged ? otherEnvFiles(transition, facts) : []),
     ...withCarries(dataFindings(transition, facts), transition, facts),
     ...groupCopyFindings(transition, facts),
+    ...successorFindings(transition, facts),
     ...leftPathFindings(transition, facts),
     ...unusedFormerVolumes(transition, facts),
     ...writerFindings(transition, facts),
@@ -37,6 +43,7 @@ export function planChanges(given: Transition, facts: Facts = {}): Finding[] {
     ...(facts.unchecked ?? []).map((fact): Finding => ({ code: 'unchecked', ...fact })),
     ...ordinary,
     ...oneCopyFindings(transition, facts),
+    ...stayingFindings(transition, facts),
     ...databaseFindings(transition, facts),
     ...(facts.heldImages ?? []).map((held): Finding => ({ code: 'image-held', ...held })),
     ...(facts.leftOver ?? []).map((service): Finding => {

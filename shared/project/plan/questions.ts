@@ -45,6 +45,7 @@ const CONCERNS: {
 
   'second-writer': 'question',
   'replicas-cannot-fit': 'question',
+  'replicas-stay': ({ waits }) => (waits ? 'question' : 'note'),
   'image-with-data': ({ isDatabaseUpgrade }) => (isDatabaseUpgrade ? 'question' : 'note'),
   'postgres-mount-outdated': 'question',
   'secret-in-image': ({ isServed }) => (isServed ? 'question' : 'note'),

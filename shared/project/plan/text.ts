@@ -4,7 +4,7 @@ import { withoutDigest } from '../../docker/reference.ts';
 import { formatBinarySize } from '../../docker/size.ts';
 import { POSTGRES, POSTGRES_HOME, SCRIPT_DIRECTORY } from '../../model/service/databases.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
-import { oneCopyText } from '../../model/volume/one-copy-text.ts';
+import { oneCopyText, stayingText } from '../../model/volume/one-copy-text.ts';
 import { printable } from '../../text/text.ts';
 import { briefFinding, shorterVersions } from './brief.ts';
 import type { UncheckedFact, WrittenDirectory } from './facts.ts';
@@ -106,8 +106,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `${service} loses its data at ${path}, because ${storageText(to)}${isNew && to.kind !== 'temporary' ? ', which is new,' : ''} replaces ${storageText(from)}`,
   'data-deleted': ({ service, path, to }) =>
     `${service} loses its data at ${path}, because ${storageText(to)} replaces an anonymous volume, which is deleted with its task`,
-  'copy-replaced': ({ service, path, data, node, others }) =>
-    `${service} can lose its data at ${path}, because ${others.every((one) => one.service === service) ? 'its replicas run on one node and use' : 'its placement group runs on one node and uses'} only one copy of ${storageText(data)}. ${service} has its copy on ${node}, ${list(others.map((one) => `${one.service} has another on ${one.node}`))}, and the copies are not merged`,
+  'copy-replaced': ({ service, path, data, node, others, successor }) =>
+    `${service} can lose its data at ${path}, because ${successor ? `${successor}, which replaces it, does not use every copy` : `${others.every((one) => one.service === service) ? 'its replicas run on one node and use' : 'its placement group runs on one node and uses'} only one copy`} of ${storageText(data)}. ${service} has its copy on ${node}, ${list(others.map((one) => `${one.service} has another on ${one.node}`))}, and the copies are not merged`,
   'host-path-left': ({ service, path, data, nodes }) =>
     `${service} loses its data at ${path}, because ${storageText(data)} stays on ${list(nodes)}, which its new placement excludes`,
   'secret-returns': ({ service, secret }) =>
@@ -145,6 +145,7 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `the replicas of ${service} on other nodes start without the data in ${storages(data)}, because each node has its own copy. To share one copy on one node, set the service label shoal.place-copies=one`,
   'replicas-cannot-fit': ({ service, data, obstacle }) =>
     oneCopyText({ service, source: data.name, obstacle }),
+  'replicas-stay': ({ service, data, waits }) => stayingText({ service, source: data.name, waits }),
   'one-node': ({ service, data }) => oneCopyText({ service, source: data.name }).replace(/^a/, 'A'),
   'image-with-data': ({ service, from, to, data }) =>
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,

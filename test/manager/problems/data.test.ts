@@ -212,3 +212,27 @@ test('the last backup is never that of a replacement which was given up', async 
   await world.use(['volume', 'use', 'media', 'h1']);
   t.is(lastOn('h1'), backups[0]);
 });
+
+test('separate copies are only advice unless Shoal has spread the replicas of a bind', async (t) => {
+  const nodes = { ...reporting('h2', WRITTEN), ...reporting('h3', WRITTEN) };
+  t.is((await worldOf(running('media'))).finding().severity, 'info');
+  const { cause, severity } = (await worldOf(running(BIND, { nodes }))).finding();
+  t.deepEqual([cause !== undefined, severity], [true, undefined]);
+});
+
+test('the copies of a bind are separate if different services have written to them', async (t) => {
+  const nodes = { ...reporting('h1', WRITTEN), ...reporting('h2', WRITTEN) };
+  const copies = [copyOf(BIND, 'h1', { web: [1] }), copyOf(BIND, 'h2', { worker: [1] })];
+  const { service, writer, finding, use } = await worldOf({
+    source: BIND,
+    tasks: ['h1'],
+    copies,
+    nodes,
+  });
+  const worker = serviceFixture({ spec: { ...service.spec, name: 'worker', ...replicas(2) } });
+  await writer.write([createAction('service', { ...worker, meta: undefined })]);
+  const { cause = '', remedy = '' } = finding();
+  t.regex(cause, /on h1, h2,/);
+  for (const words of choicesOf(remedy)[0] ?? []) await use(words);
+  t.deepEqual(finding(), {});
+});

@@ -2,18 +2,20 @@
 import test from 'ava';
 import { listVolumeLocations } from '../../../manager/api/control/volumes/volume-locations.ts';
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
+import { pendingDataRemedy } from '../../../manager/problems/lost-data.ts';
 import { isNeededCopy, usesOfCopy } from '../../../manager/safety/needed-copies.ts';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { CopyState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
+import { CopyState, type Service, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import { LIFECYCLE_LABEL, POOL_HOST_LABEL, STACK_LABEL } from '../../../shared/labels/names.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { Client, STACK } from './client.ts';
 import { PER_NODE, Site } from './scripts/site.ts';
 import { restarted, serviceSpec, stackSpec } from './specs.ts';
 import { World } from './world/world.ts';
 
 const ONE_COPY = { 'shoal.place-copies': 'one' };
+const PROJECT = { [LIFECYCLE_LABEL]: 'compose' };
 const AUTOSCALED = {
   ...PER_NODE,
   'autoscale.min': '0',
@@ -255,6 +257,59 @@ test('replicas that come to share one copy keep that of the first, and report th
   t.truthy(site.problem.cause);
   await site.use(first);
   t.deepEqual(site.problem, {});
+});
+
+for (const [kind, volume, severity] of [
+  ['a volume', 'uploads', 'info'],
+  ['a bind', bindVolumeName('app', './uploads'), 'warning'],
+] as const) {
+  test(`a scale-down reports the separate copy of ${kind} that it leaves`, async (t) => {
+    const site = await Site.open();
+    const listed = () =>
+      [...site.world.store.all('alert')]
+        .filter(({ kind }) => kind === 'copies-separate' || kind === 'data-left-behind')
+        .map(({ kind, details }) => `${kind} ${details?.severity}`);
+    for (const { disk } of site.world.hosts) disk.checksWrites = true;
+    await site.startWeb({ replicas: 2, data: [volume] });
+    await site.update('web', (spec) => ({ ...spec, labels: PROJECT }));
+    await site.world.run(10_000);
+    t.deepEqual(listed(), [`copies-separate ${severity}`]);
+    await site.update('web', (spec) => withReplicas(spec, 1));
+    await site.world.run(10_000);
+    t.deepEqual(listed(), ['data-left-behind critical']);
+    t.true(site.holdersOf(volume).every((id) => isNeededCopy(site.world.store, volume, id)));
+    await site.changeLocation('use', volume, site.nodes[0] ?? '');
+    await site.world.run(10_000);
+    t.deepEqual([listed(), site.holdersOf(volume).length], [[], 2]);
+  });
+}
+
+test('replicas that share a copy spread only with both a limit and per-node', async (t) => {
+  const limited = ({ task, ...spec }: ServiceSpec) =>
+    ServiceSpec.fromPartial({
+      ...spec,
+      task: { ...task, placement: { ...task?.placement, maxReplicasPerNode: 1 } },
+    });
+  const perNode = (spec: ServiceSpec) => ({ ...spec, labels: { ...PROJECT, ...PER_NODE } });
+  for (const [first, second] of [
+    [limited, perNode],
+    [perNode, limited],
+  ] as const) {
+    const site = await Site.open();
+    const home = await site.startWeb({ replicas: 2, labels: PROJECT });
+    await site.update('web', first);
+    await site.world.run(20_000);
+    t.deepEqual([...new Set(site.nodes)], [home]);
+    const remedies = site
+      .tasks('web')
+      .filter(({ nodeId }) => nodeId === '')
+      .map((task) => pendingDataRemedy(site.world.store, site.service('web') as Service, task));
+    if (first === limited)
+      t.regex(remedies[0] ?? '', /above max_replicas_per_node wait.*"x-copies: per-node"/);
+    await site.update('web', second);
+    await site.world.run(30_000);
+    t.deepEqual([new Set(site.nodes).size, site.nodes.includes(home), site.problem], [2, true, {}]);
+  }
 });
 
 test('the copy of a former replica does not block the drain of a single one', async (t) => {

@@ -26,7 +26,7 @@ const MAX_DEPLOYMENTS = 3;
 /** Longer than the time for which the replacement of a crashed task is watched. */
 const RECOVERY_MS = 320_000;
 /** Problems that record a past failure, and that only a further request of the operator ends. */
-const RECORDED = /^(release-failed|data-left-behind|(volume-)?backup-\w+) /;
+const RECORDED = /^(release-failed|data-left-behind|copies-separate|(volume-)?backup-\w+) /;
 
 export async function settle(
   world: World,

@@ -19,7 +19,12 @@ import { precondition } from '../../../model/errors.ts';
 import { isDown, isLeaving, meets } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { rebind } from '../../../model/volumes/locations/assignment.ts';
-import { isSpread, nameOf, usersOf } from '../../../model/volumes/locations/bindings.ts';
+import {
+  isSpread,
+  nameOf,
+  splitCopies,
+  usersOf,
+} from '../../../model/volumes/locations/bindings.ts';
 import { boundCopy, currentCopies, isWritten } from '../../../model/volumes/locations/copies.ts';
 import type { CopyDraft, Place } from '../../../model/volumes/locations/records.ts';
 import { slotData } from '../../../model/volumes/locations/slot-volumes.ts';
@@ -67,7 +72,9 @@ export function useCopy(
   const { volume, copyId } = choice;
   const place = { nodeId: node.id, copyId, start: CopyStart.ADOPT };
   const separate = isSharedBind(view, volume) ? [] : separateUsers(view, volume);
-  const spread = usersOfName(view, volume).filter((service) => isSpread(view, service));
+  // The written copies of a bind can also be those of different services.
+  const isSplit = choice.fromNode !== '' && splitCopies(view, volume).length > 1;
+  const spread = usersOfName(view, volume).filter((service) => isSplit || isSpread(view, service));
   if (separate.length > 0 || spread.length > 0)
     return useOneOfSeveral(view, draft, choice, node, { separate, spread });
   const location = selectedCopy(view, choice);

@@ -11,6 +11,7 @@ import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { hasChosenSeparateCopies, sharesOneCopy } from '../../../../shared/model/volume/copies.ts';
 import { boundServices, isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
+import { isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
 import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { holdsNothing } from '../../../../shared/volumes/holds-nothing.ts';
@@ -37,6 +38,7 @@ import {
   type SlotData,
   slotCount,
   slotData,
+  wantsOneCopy,
 } from './slot-volumes.ts';
 
 /** Returns the copy with which the next task of a slot starts. Returns undefined if the task gets the copy of its node. */
@@ -154,6 +156,21 @@ export const isSpread = cachedPerCommit((view: LocationView, service: Service): 
       ).length > 1,
   );
 });
+
+/**
+ * Returns the written copies of a shipped bind that slots use, of any service that is meant to share one copy. There are
+ * several if tasks on different nodes have written before the first report.
+ */
+export function splitCopies(view: LocationView, name: string): VolumeLocation[] {
+  const isUsed = (copy: VolumeLocation) =>
+    usersOf(view, copy).some(
+      ({ service, data }) =>
+        wantsOneCopy(service) &&
+        !data.isScratch &&
+        copy.bindings.some((one) => one.service === nameOf(service) && one.slot > 0),
+    );
+  return isBindVolumeName(name) ? writtenCopies(view, name).filter(isUsed) : [];
+}
 
 /** Returns the services of a service's placement group, including the service itself. One with several copies cannot join. */
 export function peersOf(view: LocationView, service: Service): Service[] {

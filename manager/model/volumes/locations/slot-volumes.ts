@@ -119,6 +119,11 @@ export function plainSources(task: TaskSpec | undefined): string[] {
   return dataMountsOf(task).flatMap(({ source, kind }) => (kind === 'path' ? [] : source));
 }
 
+/** Reports whether the replicas of a service are meant to share one copy. Unlike `SlotData.sharing`, it does not depend on their number. */
+export function wantsOneCopy({ spec }: Service): boolean {
+  return spec !== undefined && (sharesOneCopy(spec.labels) || hasDefaultCopies(spec));
+}
+
 function hasDefaultCopies({ labels, task }: ServiceSpec): boolean {
   return defaultsToOneCopy(labels, task?.placement?.maxReplicasPerNode);
 }

@@ -85,6 +85,7 @@ const reserving = (count: number) => ({
   deploy: { replicas: count, resources: { reservations: { cpus: '1' } } },
 });
 const TWO_CPUS: Facts = { capacities: [{ nanoCpus: 2e9, memoryBytes: 2 ** 30 }] };
+const ONE_PER_NODE = { deploy: { replicas: 2, placement: { max_replicas_per_node: 1 } } };
 const GLOBAL = { deploy: { mode: 'global' } };
 const subpath = (path: string) => ({
   type: 'volume',
@@ -130,6 +131,14 @@ const DESTRUCTIVE: readonly Case[] = [
     db(['one:/data'], replicas(2)),
     ['copy-replaced'],
     /its replicas run on one node .* another on h2, and the copies are not merged/,
+    SEVERAL_COPIES,
+  ],
+  [
+    'a renamed service with fewer replicas than copies',
+    db(['a:/data'], replicas(2)),
+    { store: { volumes: ['a:/data'] } },
+    ['copy-replaced', 'copies-left'],
+    /shop_store, which replaces it, does not use every copy of volume shop_a/,
     SEVERAL_COPIES,
   ],
   [
@@ -415,6 +424,20 @@ const SURPRISING: readonly Case[] = [
     ['empty-replicas'],
     /without the data in volume shop_a.*shoal.place-copies=one/,
   ],
+  [
+    'a limit per node for replicas that share a copy',
+    db(['a:/data'], replicas(2)),
+    db(['a:/data'], ONE_PER_NODE),
+    ['replicas-stay'],
+    /above max_replicas_per_node wait.*also set "x-copies: per-node"/,
+  ],
+  [
+    'x-copies: per-node for replicas that share a copy',
+    db(['a:/data'], replicas(2)),
+    db(['spread:/data'], replicas(2)),
+    ['replicas-stay'],
+    /only added replicas.*also set "max_replicas_per_node: 1"/,
+  ],
   ['a global mode with data', DATA, db(['a:/data'], GLOBAL), ['empty-replicas']],
   [
     'replicas with one copy and a port in host mode',
@@ -552,6 +575,20 @@ const ORDINARY: readonly Case[] = [
     db(['/srv/a:/data']),
     { store: { volumes: ['/srv/a:/data'], ...replicas(2) } },
     [],
+  ],
+  [
+    'both settings that spread replicas',
+    db(['a:/data'], replicas(2)),
+    db(['spread:/data'], ONE_PER_NODE),
+    [],
+  ],
+  [
+    'a limit per node for replicas that have several copies',
+    db(['a:/data'], replicas(2)),
+    db(['a:/data'], ONE_PER_NODE),
+    [],
+    undefined,
+    SEVERAL_COPIES,
   ],
   [
     'x-copies: one for replicas that have one copy with data',

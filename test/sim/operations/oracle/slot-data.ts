@@ -79,9 +79,6 @@ export class SlotData {
   /** The names of which a spec has asked for separate copies. */
   readonly #spread = new Set<string>();
 
-  /** The binds whose separate copies `shoal status` has listed. */
-  readonly #listed = new Set<string>();
-
   constructor(world: World) {
     this.#world = world;
     world.observers.push({ committed: (batch) => this.#read(batch) });
@@ -174,8 +171,7 @@ export class SlotData {
     return [...this.#histories].flatMap((history) => {
       const { name, isGivenUp } = history;
       const users = running.filter((task) => this.#started.has(`${task.id} ${name}`));
-      if (isGivenUp || users.length === 0 || this.#listed.has(name) || this.#isReported(name))
-        return [];
+      if (isGivenUp || users.length === 0 || this.#isReported(name)) return [];
       if (this.#wasWrittenAfterRemoval(history)) return [];
       const blind = users.filter(({ nodeId }) => !this.#isOn(nodeId, history));
       if (this.#spread.has(name))
@@ -391,10 +387,6 @@ export class SlotData {
       if (table === 'service' && hasSeparateCopies(object.spec))
         for (const { source, volume } of object.spec?.task?.container?.mounts ?? [])
           this.#spread.add(volume?.driverOptions.device ?? source);
-      // A scale-down ends this problem, and the copies of the removed replicas stay on their nodes.
-      if (table === 'alert' && object.kind === 'copies-separate')
-        for (const { name } of this.#histories)
-          if (isBindVolumeName(name) && object.message.includes(name)) this.#listed.add(name);
       if (table === 'alert')
         for (const history of this.#unreported.keys())
           if (this.#isReported(history.name)) this.#unreported.delete(history);
