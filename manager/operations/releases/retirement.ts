@@ -184,9 +184,10 @@ export function retiredReturns(
       .map((mount) => ({ entry, ...mount })),
   );
   if (added.length === 0) return [];
-  const replaced = keptDataFindings(entries, {}).filter(
-    (one) => one.code === 'data-carried' || one.code === 'data-replaced',
-  );
+  // The plan does not refuse other storage for a renamed service.
+  const replaced = keptDataFindings(entries, {})
+    .filter((one) => one.code === 'data-carried' || one.code === 'data-replaced')
+    .filter((one) => one.code === 'data-replaced' || one.former === one.service);
   const filled = (carried ? keptDataFindings(entries, carried) : []).flatMap((one) =>
     one.code === 'data-carried' ? one.to.name : [],
   );

@@ -749,6 +749,16 @@ test('a carry does not replace a target that another command has mounted in the 
   files.lost.length = 0;
 });
 
+test('a renamed service cannot return to a retired volume without a flag', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  await world.submit([writer('db', 'new')], KEEP);
+  await world.untilEnded();
+  await t.throwsAsync(world.submit([writer('pg', 'old')], { allowDestructive: false }), {
+    message: /old lacks later writes, because its data was copied to new/,
+  });
+});
+
 test('a one-off task that has waited for a carry ends with advice', async (t) => {
   const { world } = t.context;
   await world.deploy([writer('db', 'old')]);
