@@ -27,7 +27,7 @@ const RULE_TEXTS: Readonly<Record<PlacementRule, (nodes: string, subject?: strin
   'host-port': (nodes) => `host-mode port already in use on ${nodes}`,
   'max-replicas': () => 'max replicas per node limit exceed',
   'volume-mounts': (nodes) => `cannot fulfill requested volume mounts on ${nodes}`,
-  'volume-copy': (nodes) => `another copy of a volume on ${nodes}`,
+  'volume-copy': (nodes) => `the task's data cannot be used on ${nodes}`,
 };
 
 const NODE_STATES = {

@@ -160,7 +160,7 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
             contents: { storage: [...(storage[id] ?? [])] },
             peers: { lookups },
           }),
-          ...(id === 'a' && state.remote && { fileServers: { paths: state.remote } }),
+          ...(state.remote && { fileServers: { paths: state.remote } }),
           images: { unpublished: holders.includes(id) ? [IMAGE] : [] },
         },
         ...(published.includes(id) && {
