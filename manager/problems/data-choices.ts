@@ -2,22 +2,15 @@
 
 import type { Service, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_COPIES_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
-import { quote } from '../../shared/maintenance/shell.ts';
 import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import type { LocationView } from '../model/volumes/locations/copies.ts';
-import { fromFlag } from '../safety/home.ts';
+import { fromFlag, volumeUse } from '../safety/home.ts';
 
 /** Returns the quoted command that replaces a current copy. `choice` is a node or `--empty`. */
 export function useCommand(view: LocationView, copy: VolumeLocation, choice: string): string {
   return volumeUse(copy.volume, `${choice}${fromFlag(view, copy)}`);
-}
-
-/** Returns a quoted `shoal volume use`. A host path can contain characters that a shell interprets. */
-export function volumeUse(name: string, rest: string): string {
-  const word = /^[\w@%+=:,./-]+$/.test(name) ? name : quote(name);
-  return `"shoal volume use ${word} ${rest}"`;
 }
 
 /** Returns how to set a label of a service. A deployment would remove a label that its file lacks. */

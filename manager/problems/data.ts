@@ -30,11 +30,10 @@ import { lacksDestination } from '../model/volumes/locations/need.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
 import { copiesOfService } from '../model/volumes/locations/service-copies.ts';
 import { hasStarted, setOfLocation } from '../model/volumes/locations/volume-set.ts';
-import { fromFlag } from '../safety/home.ts';
+import { fromFlag, volumeUse } from '../safety/home.ts';
 import { volumesOfTask } from '../safety/written-data.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';
-import { volumeUse } from './data-choices.ts';
 import {
   type Evaluation,
   type Facts,

@@ -15,6 +15,7 @@ import { hostnameOf } from '../model/volumes/claims.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { fromFlag } from '../safety/home.ts';
 import type { ReadView } from '../store/types.ts';
+import { useCommand } from './data-choices.ts';
 import type { Facts, Finding } from './finding.ts';
 
 /** A change of another member or of an unused node does not evaluate the service, so a shared node is checked again. */
@@ -47,7 +48,7 @@ export function groupNotSpread({ view, nowMs }: Facts, service: Service): Findin
   const to = hostnameOf(view, free.id);
   const remedyOf = (copy: VolumeLocation) =>
     isHostPath(copy.volume)
-      ? `copy the files in ${copy.volume} to ${to}, and run "shoal volume use ${copy.volume} ${to}${fromFlag(view, copy)}"`
+      ? `copy the files in ${copy.volume} to ${to}, and run ${useCommand(view, copy, to)}`
       : `run "shoal volume move ${copy.volume}${fromFlag(view, copy)} --to ${to}"`;
   return {
     cause: `it shares ${hostnameOf(view, neighbor.nodeId)} with ${neighbor.name}, so the loss of that node stops several members of availability group ${group}`,

@@ -127,9 +127,12 @@ function drainedPaths(view: ReadView, set: VolumeSet): Finding | undefined {
   const [first] = paths;
   if (first === undefined) return undefined;
   const names = paths.map(({ volume }) => dataText(volume)).join(' and ');
+  // A member of a group also waits for a path that it only reads.
+  const isGroup = new Set(set.members.map(({ service }) => service.id)).size > 1;
+  const hint = isGroup ? '' : '. A path that is mounted read-only keeps no task waiting';
   return {
     cause: `${names} ${paths.length === 1 ? 'is' : 'are'} on ${first.nodeName}, which is drained`,
-    remedy: `run "shoal node activate ${nodeReference(view, first.nodeId)}", or ${pathChoices(view, set, paths)}. A path that is mounted read-only keeps no task waiting${policyAdvice(view, set, first)}`,
+    remedy: `run "shoal node activate ${nodeReference(view, first.nodeId)}", or ${pathChoices(view, set, paths)}${hint}${policyAdvice(view, set, first)}`,
   };
 }
 

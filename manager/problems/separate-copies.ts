@@ -8,7 +8,8 @@ import { firstCopy, isLoose, isSpread, splitCopies } from '../model/volumes/loca
 import type { LocationView } from '../model/volumes/locations/copies.ts';
 import { copiesOfService } from '../model/volumes/locations/service-copies.ts';
 import { wantsOneCopy } from '../model/volumes/locations/slot-volumes.ts';
-import { perNodeChoice, volumeUse } from './data-choices.ts';
+import { volumeUse } from '../safety/home.ts';
+import { perNodeChoice } from './data-choices.ts';
 import type { Finding } from './finding.ts';
 
 /**

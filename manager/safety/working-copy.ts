@@ -19,6 +19,7 @@ import { setOfTask } from '../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../model/volumes/task-data.ts';
 import type { ReadView } from '../store/types.ts';
 import { CAUSES, type StopCause } from './causes.ts';
+import { homeOf } from './home.ts';
 
 /**
  * Reports whether a serving task that has to leave its node keeps running until its replacement is prepared. It does not
@@ -38,6 +39,13 @@ export function awaitsReplacement(
     placementOf(service.spec?.labels ?? {})?.volume === 'require' && hasLocalVolume(task.spec);
   if (isRequired || setOfTask(view, service, task) !== undefined) return false;
   return otherNodes(view, service, task).some((node) => !isDrained(node));
+}
+
+/** Reports whether a task's data stays on its drained node, so that no replacement can be prepared while the task runs. */
+export function staysWithData(view: ReadView, service: Service, task: Task): boolean {
+  const set = setOfTask(view, service, task);
+  const home = set && homeOf(view, set);
+  return home?.kind === 'node' && home.nodeId === task.nodeId && !home.ignoresDrain;
 }
 
 /**

@@ -9,7 +9,7 @@ import { stopFields } from '../../../shared/reasons/write.ts';
 import { currentPolicyOf, restartPolicyOf } from '../../model/services/service-policy.ts';
 import { VOLUME_HOLD_MS } from '../../model/volumes/move-timeouts.ts';
 import type { StopCause } from '../../safety/causes.ts';
-import { awaitsReplacement, hasSuccessorNode } from '../../safety/working-copy.ts';
+import { awaitsReplacement, hasSuccessorNode, staysWithData } from '../../safety/working-copy.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { movesOf } from './departure.ts';
 import {
@@ -100,6 +100,7 @@ function beginHandover(
 ): boolean {
   const { cluster, nowMs } = context;
   const { task } = old;
+  if (cause === 'drain' && staysWithData(cluster.view, service, task)) return false;
   const { order } = currentPolicyOf(service);
   const isStartedFirst = startsFirst(service, order, task, context) && canReplace(old);
   // A task that stops first only because of its data still keeps running until its replacement is prepared.

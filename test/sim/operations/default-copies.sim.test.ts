@@ -1,9 +1,13 @@
 // What happens to data under default settings, one scenario each. The oracle checks the records after every commit.
 import test from 'ava';
+import type { Facts } from '../../../manager/problems/finding.ts';
+import { dataUnavailable } from '../../../manager/problems/lost-data.ts';
 import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { leftDataCause } from '../../../shared/model/volume/left-data.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 import { PER_NODE, Site } from './scripts/site.ts';
 import { restarted, type SpecOptions, serviceSpec } from './specs.ts';
 import { FILE_SERVER } from './world/disk.ts';
@@ -280,6 +284,50 @@ test('a host path keeps its tasks through an update, a rename, a drain and an ou
   const other = first === 'n2' ? 'n1' : 'n2';
   await choose(site, 'use', PATH, other);
   t.deepEqual(site.nodes, [other]);
+});
+
+for (const [title, data, labels, keepVolumes] of [
+  ['a host path', PATH, {}, false],
+  ['a volume that must stay', 'uploads', { 'shoal.place-volume': 'require' }, false],
+  ['a volume that the drain keeps', 'uploads', {}, true],
+] as const)
+  test(`a drain stops a task with the order start-first and ${title}`, async (t) => {
+    const site = await Site.open();
+    const first = await site.startWeb({ labels, data: [data], order: 'start-first' });
+    await site.drain(first, 600_000, { keepVolumes });
+    await site.world.run(15_000);
+    t.deepEqual(site.nodes, []);
+    await site.activate(first);
+    await site.world.run(10_000);
+    t.deepEqual(site.nodes, [first]);
+  });
+
+test('the remedies for a host path with a space can be pasted into a shell', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: COMPOSE, data: ['/srv/my files'] });
+  await t.throwsAsync(site.changeLocation('move', '/srv/my files', first === 'n2' ? 'n1' : 'n2'), {
+    message: /"shoal volume use '\/srv\/my files' n\d"/,
+  });
+  await lose(site, first);
+  t.regex(
+    site.tasks('web').at(-1)?.status?.err ?? '',
+    /use '\/srv\/my files' NODE", .* use '\/srv\/my files' --empty"/,
+  );
+});
+
+test('a drain stops all replicas that only read the host path of their group', async (t) => {
+  const site = await Site.open();
+  const labels = { ...COMPOSE, 'shoal.place-group': 'app' };
+  const first = await site.startWeb({ labels, data: [PATH] });
+  await site.start(serviceSpec('reader', 'web:1', { labels, replicas: 3 }));
+  await site.drainNode(first);
+  t.deepEqual([site.nodes, site.nodesOf('reader')], [[], []]);
+  const facts = partialFake<Facts>({ view: site.world.store, nowMs: 0 });
+  const waiting = dataUnavailable(facts, site.service('reader') as Service, site.tasks('reader'));
+  t.regex('remedy' in waiting ? waiting.remedy : '', /--empty" to start without them$/);
+  await site.activate(first);
+  await site.world.run(10_000);
+  t.deepEqual(site.nodesOf('reader'), [first, first, first]);
 });
 
 test('a host path that is found on a file server after the first start is not left behind', async (t) => {

@@ -42,7 +42,7 @@ import {
 } from '../../../model/volumes/locations/volume-set.ts';
 import { replacementObstacle } from '../../../model/volumes/replacements.ts';
 import { grantStop } from '../../../safety/grant.ts';
-import { lossReason } from '../../../safety/home.ts';
+import { lossReason, volumeUse } from '../../../safety/home.ts';
 import { mountsSource, reinstated } from '../../../safety/retired-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
@@ -208,7 +208,7 @@ function requested(
   const path = hostPathsOf(set).find(({ nodeId }) => nodeId !== to.id);
   if (path !== undefined) {
     throw precondition(
-      `the tasks write to the host path ${path.volume} on ${path.nodeName}, which Shoal does not move: copy its files yourself, and run "shoal volume use ${path.volume} ${hostnameOf(view, to.id)}"`,
+      `the tasks write to the host path ${path.volume} on ${path.nodeName}, which Shoal does not move: copy its files yourself, and run ${volumeUse(path.volume, hostnameOf(view, to.id))}`,
     );
   }
   if (allowDowntime && placed.every(({ move }) => move?.toNodeId === to.id))

@@ -108,7 +108,10 @@ export function tyingCopies(view: LocationView, task: Task): VolumeLocation[] {
     .filter((copy) => copy.nodeId === task.nodeId && !isLoose(view, copy));
 }
 
-/** Reports whether one copy ties all replicas of a service to its node, so that they can only stop together. */
+/**
+ * Reports whether one copy ties all replicas of a service to its node, so that they can only stop together. The copy can
+ * belong to another member of the service's placement group.
+ */
 export function hasCommonCopy(view: LocationView, service: Service): boolean {
   const tasks = [...view.tasksOfService(service.id)].filter(
     ({ desiredState }) => desiredState !== TaskState.REMOVE,
@@ -121,7 +124,10 @@ export function hasCommonCopy(view: LocationView, service: Service): boolean {
   const slots = [...new Set(tasks.map(dataSlotOf))];
   const isCommon = (copy: VolumeLocation) =>
     slots.every((slot) => slotOf(view, service, slot).copies.includes(copy));
-  return newest !== undefined && tyingCopies(view, newest).some(isCommon);
+  if (newest === undefined) return false;
+  if (tyingCopies(view, newest).some(isCommon)) return true;
+  const group = peersOf(view, service).length > 1 ? setOfTask(view, service, newest) : undefined;
+  return group?.locations.some(({ nodeId }) => nodeId === newest.nodeId) ?? false;
 }
 
 /** Reports whether the constraints of a set's members exclude every node but one. */
