@@ -1,13 +1,14 @@
 import type { NodeJson } from '../../shared/docker/api/swarm.ts';
-import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
+import { isHostPath, normalizedPath } from '../../shared/model/volume/bind-paths.ts';
 import { dataText } from '../../shared/model/volume/left-data.ts';
+import { lookUpSources } from '../../shared/project/resolve/source-lookup.ts';
 import { changeLocation, readLocations } from '../../shared/project/resolve/volume-locations.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
 import { hostnameOf } from '../output/hostname.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { queryVolume } from '../volume/io/move-volume.ts';
-import { outdatedWarning, unchosenWarnings } from '../volume/move-progress.ts';
+import { checkChosenPath, outdatedWarning, unchosenWarnings } from '../volume/move-progress.ts';
 import { findNode } from '../volume/volume-move.ts';
 
 export const use = command({
@@ -39,7 +40,10 @@ export const use = command({
     ) {
       throw new UsageError('this command requires a volume, and either a node or --empty');
     }
-    const before = await readLocations(engine, isHostPath(volume) ? { volume } : {});
+    const before = await readLocations(
+      engine,
+      isHostPath(volume) ? { volume: normalizedPath(volume) } : {},
+    );
     const node =
       name === undefined ? undefined : findNode(await engine.get<NodeJson[]>('/nodes'), name);
     if (node !== undefined && !isHostPath(volume)) {
@@ -49,6 +53,15 @@ export const use = command({
         throw new Error(`volume ${volume} not found on node ${hostnameOf(node)}`);
       if (state.MovedTo !== undefined)
         warn(outdatedWarning(volume, hostnameOf(node), state.MovedTo));
+    }
+    const path = before.find(({ Volume }) => isHostPath(Volume))?.Volume;
+    if (node !== undefined && path !== undefined) {
+      const { Nodes = [] } = await lookUpSources(engine, [path]);
+      const warning = checkChosenPath(
+        path,
+        Nodes.find(({ ID }) => ID === node.ID),
+      );
+      if (warning !== undefined) warn(warning);
     }
     const change = { Action: node ? 'use' : 'empty', Node: node?.ID, From: flags.from } as const;
     const changed = await changeLocation(engine, volume, change);

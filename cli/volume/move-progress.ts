@@ -1,5 +1,7 @@
+import type { NodeSourcesJson } from '../../shared/docker/api/bind-sources.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
+import { isAnonymousVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 
 /** Describes the state of a volume's move in one line. The line changes only with the phase, not with the progress. */
 export function moveLine({ Volume, Move }: VolumeLocationJson): string | undefined {
@@ -16,6 +18,26 @@ export function outdatedWarning(volume: string, node: string, movedTo: string): 
   return `volume ${volume} on ${node} is outdated: it lacks the changes since its data moved to ${movedTo}`;
 }
 
+/** Throws if the node that `shoal volume use` chooses lacks the host path. Returns a warning if the directory is empty. */
+export function checkChosenPath(
+  path: string,
+  node: NodeSourcesJson | undefined,
+): string | undefined {
+  if (node?.Sources[path] === 'missing') {
+    throw new Error(
+      `host path ${path} not found on node ${node.Hostname}: copy the files there first, or create the directory to start without them`,
+    );
+  }
+  return node?.EmptyPaths?.includes(path)
+    ? `host path ${path} is empty on ${node.Hostname}, so the tasks start without files`
+    : undefined;
+}
+
+/** Reports whether two volumes are the anonymous volumes of different replicas, which no task mounts together. */
+function areOfDifferentSlots(a: string, b: string): boolean {
+  return [a, b].every(isAnonymousVolumeName) && a.split('-').at(-1) !== b.split('-').at(-1);
+}
+
 /** Returns a warning for each volume that a service now combines with the copies that `shoal volume use` has chosen on a node. */
 export function unchosenWarnings(
   before: readonly VolumeLocationJson[],
@@ -30,6 +52,7 @@ export function unchosenWarnings(
     const partner = switched.find(
       (one) =>
         one.NodeID !== NodeID &&
+        !areOfDifferentSlots(one.Volume, Volume) &&
         before.some((old) => old.ID === one.ID && old.NodeID === NodeID) &&
         one.Services.some((name) => Services.includes(name)),
     );
