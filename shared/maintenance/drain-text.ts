@@ -76,6 +76,8 @@ export function drainLines(
     if (kind === 'replicated' || role === 'set-aside' || isRecorded) return [];
     // A drain does not stop standalone containers.
     if (kind === 'files') return container ? [] : `the ${itemText(item)} are deleted with its task`;
+    if (role === 'left')
+      return `an unused copy of ${itemText({ ...item, services: [] })} stays on ${hostname}`;
     const isDeleted = kind === 'anonymous' && container === '' && role !== 'unused';
     return `${itemText(item)} ${isDeleted ? 'is deleted with its task' : `stays on ${hostname}`}`;
   });

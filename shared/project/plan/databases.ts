@@ -2,6 +2,7 @@
 
 import { POSTGRES } from '../../model/service/databases.ts';
 import { startsDatabase } from '../../model/service/server-command.ts';
+import { hasCacheVolumes } from '../../model/volume/classify.ts';
 import {
   databaseKindOf,
   databaseOfView,
@@ -34,8 +35,9 @@ export function databaseFindings(transition: Transition, { stopped = [] }: Facts
     if (major !== undefined) return [{ code: 'postgres-mount-outdated', service, major }];
     const isRunning = before !== undefined && !stopped.includes(service);
     if (lacksVolume(after)) {
-      const isEmptied = isRunning && lacksVolume(before);
-      return [{ code: isEmptied ? 'database-emptied' : 'database-without-volume', service, image }];
+      if (isRunning && lacksVolume(before)) return [{ code: 'database-emptied', service, image }];
+      const isKept = (after.replicas ?? 0) > 1 && !hasCacheVolumes(after.labels);
+      return [{ code: 'database-without-volume', service, image, ...(isKept && { isKept }) }];
     }
     const old = before && settingOutsideVolumes(before);
     const setting = old ?? settingOutsideVolumes(after);

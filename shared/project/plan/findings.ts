@@ -201,7 +201,8 @@ type Fields = {
   /** The service stays, although it is no longer in the files. With `profile`, the files have it in that inactive profile. */
   'service-left-over': OfService & { profile?: string };
   'image-held': HeldImage;
-  'database-without-volume': OfService & { image: string };
+  /** `isKept` is set if the nodes keep the anonymous volumes of the replicas, which the plan does not see. */
+  'database-without-volume': OfService & { image: string; isKept?: true };
 };
 
 export type FindingCode = keyof Fields;

@@ -240,8 +240,10 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
       : `Keep ${service}, which is no longer in the Compose files. To remove it, add --prune`,
   'image-held': ({ service, image, heldBy }) =>
     `${service} keeps its image, although a newer ${image} exists, because ${heldBy === 'data' ? 'an upgrade can convert data' : 'of the pull policy'}. To update it, deploy with --pull always`,
-  'database-without-volume': ({ service, image }) =>
-    `${service} runs the database ${withoutDigest(image)} without a volume, so every new task starts empty. To keep its data, mount a named volume. For a cache, mount a tmpfs`,
+  'database-without-volume': ({ service, image, isKept }) =>
+    isKept
+      ? `${service} runs the database ${withoutDigest(image)} without a named volume. A replica keeps only the data in an anonymous volume or a VOLUME of its image, until the service is removed. To keep its data longer, mount a volume with {{.Task.Slot}} in its name. For a cache, mount a tmpfs`
+      : `${service} runs the database ${withoutDigest(image)} without a volume, so every new task starts empty. To keep its data, mount a named volume. For a cache, mount a tmpfs`,
 };
 
 /** Returns the text of a finding, without the prefix of its class. */

@@ -34,7 +34,7 @@ const ROWS: readonly (readonly [string, Partial<InventoryItemJson>, policy: stri
   ['a volume that moves', {}, 'follow', /^$/, /^$/],
   ['a volume that must stay', {}, 'require', /^refused: volume rows of db has the policy "require"$/, /^$/],
   ['a volume without a record', { Role: 'own' }, '', /^refused: .* does not move/, /^volume rows of db stays on h2$/],
-  ['a copy that was left behind', { Role: 'left' }, '', /^refused: .*"shoal volume use rows h2".*"shoal volume rm --node h2 rows"$/, /stays on h2/],
+  ['a copy that was left behind', { Role: 'left' }, '', /^refused: .*"shoal volume use rows h2".*"shoal volume rm --node h2 rows"$/, /^an unused copy of volume rows stays on h2$/],
   ['an unused volume', UNUSED, '', /^refused: .*"shoal volume rm --node h2 rows"$/, /stays on h2/],
   ['an unused volume with an older backup', { ...UNUSED, BackupAtMs: 1 }, '', /^refused: .*"shoal backup now"/, /stays/],
   ['an unused volume with a current backup', { ...UNUSED, BackupAtMs: 1, BackupIsCurrent: true }, '', /^warned: .*only in its backup/, /stays/],

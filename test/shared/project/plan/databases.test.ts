@@ -3,6 +3,7 @@ import { readStack } from '../../../../shared/project/compose/stack.ts';
 import { classOf } from '../../../../shared/project/plan/findings.ts';
 import { viewOfJson } from '../../../../shared/project/plan/json-view.ts';
 import { planChanges } from '../../../../shared/project/plan/plan.ts';
+import { findingText } from '../../../../shared/project/plan/text.ts';
 
 function viewsOf(service: object | undefined) {
   const file = { services: { db: { image: 'redis:8', ...service } }, volumes: { rows: {} } };
@@ -35,6 +36,17 @@ for (const [title, before, after, expected] of [
     t.deepEqual(findings, expected);
   });
 }
+
+test('the plan does not claim that the replicas of a database lose the volumes of their image', (t) => {
+  const textOf = (deploy: object) =>
+    planChanges({ before: [], after: viewsOf({ deploy }) })
+      .filter(({ code }) => code === 'database-without-volume')
+      .map(findingText)
+      .join();
+  t.regex(textOf({ replicas: 2 }), /until the service is removed\. .*\{\{\.Task\.Slot\}\}/);
+  t.regex(textOf({ replicas: 2, labels: { 'shoal.place-volume': 'ignore' } }), /starts empty/);
+  t.regex(textOf({ mode: 'global' }), /starts empty/);
+});
 
 const OLD_MOUNT = { volumes: ['rows:/var/lib/postgresql/data'] };
 
