@@ -2,6 +2,7 @@
 
 import type { InventoryJson } from '../../shared/docker/api/maintenance.ts';
 import type { VolumeLocationJson } from '../../shared/docker/api/volume-location.ts';
+import { volumeUse } from '../../shared/maintenance/volume-use.ts';
 import { printable } from '../../shared/text/text.ts';
 import { type InventoryItem, itemOfJson, itemText } from '../../shared/volumes/inventory.ts';
 import { timeText } from '../backup/recovery/point-in-time.ts';
@@ -49,7 +50,7 @@ function refusalOf(item: InventoryItem, { hostname, locations, isReplaceable }: 
   if (kind === 'path') {
     const next =
       role === 'current'
-        ? `Copy them to another node, run "shoal volume use ${name} NODE --from ${hostname}", and delete them on ${hostname}`
+        ? `Copy them to another node, run ${volumeUse(name, `NODE --from ${hostname}`)}, and delete them on ${hostname}`
         : 'Copy them off the server, and delete them there';
     return `${subject} ${item.content === 'data' ? 'has' : 'can have'} files. ${next}`;
   }

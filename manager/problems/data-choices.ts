@@ -2,11 +2,12 @@
 
 import type { Service, VolumeLocation } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_COPIES_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
+import { volumeUse } from '../../shared/maintenance/volume-use.ts';
 import { isDeployedByShoal } from '../../shared/model/service/lifecycle.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import type { LocationView } from '../model/volumes/locations/copies.ts';
-import { fromFlag, volumeUse } from '../safety/home.ts';
+import { fromFlag } from '../safety/home.ts';
 
 /** Returns the quoted command that replaces a current copy. `choice` is a node or `--empty`. */
 export function useCommand(view: LocationView, copy: VolumeLocation, choice: string): string {

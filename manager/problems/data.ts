@@ -9,6 +9,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { noDestinationRemedy } from '../../shared/maintenance/drain-text.ts';
+import { volumeUse } from '../../shared/maintenance/volume-use.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { isDataMount } from '../../shared/model/volume/classify.ts';
 import { clusterMounts, isClusterMount } from '../../shared/model/volume/cluster-mounts.ts';
@@ -30,7 +31,7 @@ import { lacksDestination } from '../model/volumes/locations/need.ts';
 import { moveText } from '../model/volumes/locations/placed.ts';
 import { copiesOfService } from '../model/volumes/locations/service-copies.ts';
 import { hasStarted, setOfLocation } from '../model/volumes/locations/volume-set.ts';
-import { fromFlag, volumeUse } from '../safety/home.ts';
+import { fromFlag } from '../safety/home.ts';
 import { volumesOfTask } from '../safety/written-data.ts';
 import { growthObstacle } from '../scheduling/volumes/replicated/growth-obstacle.ts';
 import type { ReadView } from '../store/types.ts';

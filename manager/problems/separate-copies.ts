@@ -1,6 +1,7 @@
 // The rule about replicas that should share one copy of their data, but have several.
 
 import type { Service } from '../../shared/gen/shoal/v1/objects.ts';
+import { volumeUse } from '../../shared/maintenance/volume-use.ts';
 import { isBindVolumeName } from '../../shared/model/volume/derived-volumes.ts';
 import { dataText } from '../../shared/model/volume/left-data.ts';
 import { isDown } from '../model/nodes/node-state.ts';
@@ -8,7 +9,6 @@ import { firstCopy, isLoose, isSpread, splitCopies } from '../model/volumes/loca
 import type { LocationView } from '../model/volumes/locations/copies.ts';
 import { copiesOfService } from '../model/volumes/locations/service-copies.ts';
 import { wantsOneCopy } from '../model/volumes/locations/slot-volumes.ts';
-import { volumeUse } from '../safety/home.ts';
 import { perNodeChoice } from './data-choices.ts';
 import type { Finding } from './finding.ts';
 

@@ -9,7 +9,7 @@ import {
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
-import { quote } from '../../shared/maintenance/shell.ts';
+import { volumeUse } from '../../shared/maintenance/volume-use.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { keptMountsOf, withKeptMounts } from '../../shared/model/volume/kept-mounts.ts';
@@ -176,12 +176,6 @@ export function lossReason(view: LocationView, set: VolumeSet): string | undefin
     ? `copy its files to another node and run ${volumeUse(volume, `NODE${from}`)}`
     : 'restore a backup as "shoal status" describes';
   return `${lossText(view, awaited)}: ${wait}${restore}, or start without the data with ${volumeUse(volume, `${from} --empty`.trim())}`;
-}
-
-/** Returns a quoted `shoal volume use`. A host path can contain characters that a shell interprets. */
-export function volumeUse(name: string, rest: string): string {
-  const word = /^[\w@%+=:,./-]+$/.test(name) ? name : quote(name);
-  return `"shoal volume use ${word} ${rest}"`;
 }
 
 /** Returns the flag with which a command selects a current copy, or an empty string if it is the only one. */

@@ -5,6 +5,7 @@ import type { VolumeOverviewJson } from '../../../shared/docker/api/volume-overv
 import type { VolumeReplacementJson } from '../../../shared/docker/api/volume-replacement.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { PUBLIC_ADDRESS_LABEL, REPLACES_LABEL } from '../../../shared/labels/names.ts';
+import { volumeUse } from '../../../shared/maintenance/volume-use.ts';
 import { inheritedLabels } from '../../../shared/model/node/server-labels.ts';
 import { expectedTasks } from '../../../shared/model/service/expected-tasks.ts';
 import { readLocations } from '../../../shared/project/resolve/volume-locations.ts';
@@ -357,7 +358,7 @@ function nextStepOf(data: PlannedData, nodeId: string, oldId: string): string[] 
   const empty = `"shoal volume use ${name} --empty"`;
   if (kind === 'path')
     return [
-      `${users.join(', ')} waits for the host path ${name}. Restore its files on the new server, or create it empty there. Then run "shoal volume use ${name} ${nodeId} --from ${oldId}"`,
+      `${users.join(', ')} waits for the host path ${name}. Restore its files on the new server, or create it empty there. Then run ${volumeUse(name, `${nodeId} --from ${oldId}`)}`,
     ];
   if (namesake)
     return [

@@ -82,7 +82,11 @@ export const REMEDY_JOBS: readonly Job[] = [
       await form.getByLabel('URL').fill(url);
       t.is(await form.getByLabel('URL').getAttribute('type'), 'password');
       const refusal = { status: 503, json: { message: 'connection refused' } };
-      await page.route('**/alert-sinks/*/test', (route) => route.fulfill(refusal), { times: 1 });
+      // The route stays, because a request that the page sends while the interception ends can hang.
+      let tests = 0;
+      await page.route('**/alert-sinks/*/test', (route) =>
+        tests++ === 0 ? route.fulfill(refusal) : route.fallback(),
+      );
       await form.getByRole('button', { name: 'Add and test' }).click();
       await form.getByRole('alert').getByText('The sink was not added').waitFor();
       const stored = () => [

@@ -10,6 +10,7 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { newId } from '../../../../shared/ids.ts';
+import { volumeUse } from '../../../../shared/maintenance/volume-use.ts';
 import { isHostPath, normalizedPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
@@ -42,7 +43,7 @@ import {
 } from '../../../model/volumes/locations/volume-set.ts';
 import { replacementObstacle } from '../../../model/volumes/replacements.ts';
 import { grantStop } from '../../../safety/grant.ts';
-import { lossReason, volumeUse } from '../../../safety/home.ts';
+import { lossReason } from '../../../safety/home.ts';
 import { mountsSource, reinstated } from '../../../safety/retired-data.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';

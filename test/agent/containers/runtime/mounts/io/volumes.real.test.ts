@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { VolumeContents } from '../../../../../../agent/containers/runtime/mounts/io/volume-contents.ts';
 import { Mount } from '../../../../../../shared/gen/containerd/types.ts';
+import { IMAGE_VOLUME_LABEL } from '../../../../../../shared/labels/names.ts';
 import { volumeNode } from '../../../../../support/volume-nodes.ts';
 
 const never = new AbortController().signal;
@@ -71,7 +72,9 @@ test.serial("a populated volume is unwritten until one of the image's files chan
     (data) => writeFileSync(join(data, 'new'), ''),
   ];
   for (const [slot, change] of changes.entries()) {
-    const volume = await node.volumes.ensure(`app_anon-web-v-0a1b2c3d-${slot}`);
+    const volume = await node.volumes.ensure(`app_anon-web-v-0a1b2c3d-${slot}`, {
+      labels: { [IMAGE_VOLUME_LABEL]: 'true' },
+    });
     const { mountpoint: source } = volume;
     t.true(await node.unwritten.isUnwritten(volume));
     await contents.populate(
