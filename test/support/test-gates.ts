@@ -36,6 +36,8 @@ function labelGate(label: string, fields: Partial<VersionGate>): VersionGate {
 
 /** Adds both gates to the table of this process, so that the tests of the mechanism do not depend on the real gates. */
 export function addTestGates(): void {
+  // Several files can run in one process.
+  if (FEATURES.includes(ON_MANAGERS)) return;
   Object.assign(VERSION_GATES, {
     'test-managers': labelGate('test.managers', {
       requiredInLog: true,

@@ -1,10 +1,12 @@
 // Chooses the slots that a scale-down removes.
 
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { writtenMounts } from '../../../shared/model/volume/incomplete-data.ts';
 import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
+import { takesNewTasks } from '../../model/nodes/node-state.ts';
+import { hasStarted } from '../../model/volumes/locations/volume-set.ts';
 import type { ClusterContext, TaskActivity } from './context.ts';
 import { isRunning, isServing, type Slot } from './draft.ts';
 import { fallbackOf } from './fallback.ts';
@@ -17,7 +19,7 @@ type Replica = Readonly<{ slot: Slot; nodeId: string; activity: TaskActivity | u
 /**
  * Sorts slots in scale-down order. Slots without a ready task come first. A service that keeps anonymous volumes always
  * loses its highest slots, as in Compose, because slot 1 has the data from before the service was scaled up. For other
- * services with data, neither readiness nor activity counts, so that the load does not decide which data stays in use.
+ * services with data, neither readiness, activity nor a crash counts, so that the load does not decide which data stays in use.
  */
 export function inRemovalOrder(
   slots: readonly Slot[],
@@ -32,8 +34,9 @@ export function inRemovalOrder(
   const unready: Slot[] = [];
   const replicas: Replica[] = [];
   for (const slot of highestFirst) {
-    const task = slot.wanted.find(hasData ? isRunning : isServing)?.task;
-    if (fallbackOf(slot) !== undefined || !slot.wanted.some(isRunning)) unavailable.push(slot);
+    const running = slot.wanted.find(isRunning) ?? (hasData ? crashedOf(slot, cluster) : undefined);
+    const task = (hasData ? running : slot.wanted.find(isServing))?.task;
+    if (fallbackOf(slot) !== undefined || running === undefined) unavailable.push(slot);
     else if (task === undefined) unready.push(slot);
     else {
       const activity = hasData ? undefined : cluster.activityOf?.(task);
@@ -42,6 +45,18 @@ export function inRemovalOrder(
   }
   const kept = inKeepingOrder(replicas, cluster).map(({ slot }) => slot);
   return [...unavailable, ...unready, ...kept.reverse()];
+}
+
+/** Returns the last task of a slot that has only crashed, so that its data is about to be used again. */
+function crashedOf(
+  { entries }: Slot,
+  cluster: ClusterContext,
+): Slot['entries'][number] | undefined {
+  const last = entries.find(({ task }) => hasStarted(task));
+  const node = last && cluster.node(last.task.nodeId);
+  return last?.task.status?.state === TaskState.FAILED && node && takesNewTasks(node)
+    ? last
+    : undefined;
 }
 
 /**

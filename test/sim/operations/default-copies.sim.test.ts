@@ -358,6 +358,31 @@ test('a task with a path on a file server does not fail over to a node without o
   t.deepEqual(site.nodes, [others[1]?.id]);
 });
 
+test('a scale-down keeps the first replica and its copy, although that has just crashed', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({
+    labels: {},
+    replicas: 3,
+    task: { restart: { condition: 'any', delayNs: 5e9 } },
+  });
+  site.world.host(first).tasks.kill();
+  await site.world.run(500);
+  await scale(site, 1);
+  await site.world.run(10_000);
+  t.deepEqual(site.nodes, [first]);
+});
+
+test("the choice of another service's copy also brings a replica with a separate copy there", async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ replicas: 2 });
+  const free = ['n0', 'n1', 'n2'].find((id) => !site.nodes.includes(id)) ?? '';
+  const task = { placement: { constraints: [`node.id==${free}`] } };
+  await site.start(serviceSpec('worker', 'web:1', { data: ['uploads'], task }));
+  site.world.ledger.untracked.add('uploads');
+  await site.use(free);
+  t.true(site.nodes.includes(free));
+});
+
 test('a volume joins the host path of its service, and does not leave it', async (t) => {
   const site = await Site.open();
   const on = (id: string) => ({ placement: { constraints: [`node.id==${id}`] } });

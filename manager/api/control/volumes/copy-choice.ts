@@ -16,10 +16,11 @@ import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
 import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { precondition } from '../../../model/errors.ts';
-import { isDown, isLeaving, meets } from '../../../model/nodes/node-state.ts';
+import { isDown, isLeaving, meets, takesNewTasks } from '../../../model/nodes/node-state.ts';
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import { rebind } from '../../../model/volumes/locations/assignment.ts';
 import {
+  canRunOn,
   isSpread,
   nameOf,
   splitCopies,
@@ -97,6 +98,14 @@ export function useCopy(
       draft.relocate(one, place, 'holds-nothing');
     abandonLeft(draft, draft.update(one));
   }
+  // Other services can have separate copies of the volume. Their limits do not block the choice.
+  for (const service of usersOfName(view, volume))
+    if (
+      hasSeparateCopies(service, volume) &&
+      canRunOn(view, service, node.id) &&
+      takesNewTasks(node)
+    )
+      recallReplica(view, draft, service, volume, node, place);
   return draft.update(location);
 }
 
@@ -271,6 +280,12 @@ function isSharedBind(view: ReadView, volume: string): boolean {
     isWritten(view, copy) &&
     mounters(view, copy).length > 0 &&
     usersOf(view, copy).every(({ data }) => data.sharing === 'once-written')
+  );
+}
+
+function hasSeparateCopies(service: Service, volume: string): boolean {
+  return slotData(service, taskSpecOf(service), 1).some(
+    ({ name, sharing }) => name === volume && sharing === 'separate',
   );
 }
 

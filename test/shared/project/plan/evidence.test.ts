@@ -146,6 +146,7 @@ test('the plan names the host name that a renamed RabbitMQ needs', (t) => {
 
 test('the search for written files is incomplete if a node cannot search', async (t) => {
   const task = (ContainerID: string) => ({
+    Spec: {},
     DesiredState: 'running',
     Status: {
       State: 'running',

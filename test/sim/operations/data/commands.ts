@@ -212,7 +212,13 @@ export const COMMANDS = {
       it
         .nodesOf(it.web)
         .some((id) => world.lineage.includes(world.host(id).disk.volumes.get(volume), lastWrite)) ||
-      !replicasOf(it.service(it.web)?.spec);
+      !replicasOf(it.service(it.web)?.spec) ||
+      // The node has its own copy of another volume, so the operator has to choose for that one too.
+      world.store
+        .byKey('location', 'service', it.web)
+        .some(({ move }) =>
+          /continue with its data with "shoal volume use/.test(move?.problem ?? ''),
+        );
     await world.until(`${it.web} to return to ${nodeId}`, isDone, 60_000);
   },
   'volume move': (it) =>
