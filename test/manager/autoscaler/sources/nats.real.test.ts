@@ -304,6 +304,8 @@ for (const [title, greet, message] of [
       access,
       new Connections(),
       systemClock,
+      // Only the silent server is meant to time out, also if other tests block this process.
+      title === 'sends nothing' ? undefined : 60_000,
     );
     t.regex(await failure(source), message);
     t.regex(await failure(source), message);
