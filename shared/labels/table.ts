@@ -428,7 +428,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
   [names.PLACE_COPIES_LABEL]: {
     ...setting('placement', 'service'),
     format: '`one` or `per-node`',
-    default: "`one`, or `per-node` for Docker's client and with `max_replicas_per_node`",
+    default: "one copy, except for Docker's client and with `max_replicas_per_node`",
     description:
       'With `one`, all replicas run on one node and [share its local volumes](../guides/local-volumes.md#several-replicas). With `per-node`, each node has its own copy of the volumes. The Compose key `x-copies` of a volume sets this label.',
   },

@@ -97,7 +97,11 @@ test.serial('a file that a node has kept is named by the plan or by the verdict'
     const web = {
       entrypoint: ['sh', '-c', script],
       volumes: ['./src:/app'],
-      deploy: { replicas, update_config: { monitor: '2s', parallelism: 0 } },
+      deploy: {
+        replicas,
+        labels: { 'shoal.place-copies': 'per-node' },
+        update_config: { monitor: '2s', parallelism: 0 },
+      },
     };
     compose('kept', { web });
     return stack('deploy', 'kept', ...flags);

@@ -1,6 +1,6 @@
 // Chooses the slots that a scale-down removes.
 
-import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { POOL_HOST_LABEL } from '../../../shared/labels/names.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { writtenMounts } from '../../../shared/model/volume/incomplete-data.ts';
@@ -19,7 +19,7 @@ type Replica = Readonly<{ slot: Slot; nodeId: string; activity: TaskActivity | u
 /**
  * Sorts slots in scale-down order. Slots without a ready task come first. A service that keeps anonymous volumes always
  * loses its highest slots, as in Compose, because slot 1 has the data from before the service was scaled up. For other
- * services with data, neither readiness, activity nor a crash counts, so that the load does not decide which data stays in use.
+ * services with data, neither readiness, activity nor a restart counts, so that the load does not decide which data stays in use.
  */
 export function inRemovalOrder(
   slots: readonly Slot[],
@@ -34,7 +34,7 @@ export function inRemovalOrder(
   const unready: Slot[] = [];
   const replicas: Replica[] = [];
   for (const slot of highestFirst) {
-    const running = slot.wanted.find(isRunning) ?? (hasData ? crashedOf(slot, cluster) : undefined);
+    const running = slot.wanted.find(isRunning) ?? (hasData ? lastOf(slot, cluster) : undefined);
     const task = (hasData ? running : slot.wanted.find(isServing))?.task;
     if (fallbackOf(slot) !== undefined || running === undefined) unavailable.push(slot);
     else if (task === undefined) unready.push(slot);
@@ -47,16 +47,11 @@ export function inRemovalOrder(
   return [...unavailable, ...unready, ...kept.reverse()];
 }
 
-/** Returns the last task of a slot that has only crashed, so that its data is about to be used again. */
-function crashedOf(
-  { entries }: Slot,
-  cluster: ClusterContext,
-): Slot['entries'][number] | undefined {
+/** Returns the last started task of a slot whose next task can use the same data, as after a crash or during an update. */
+function lastOf({ entries }: Slot, cluster: ClusterContext): Slot['entries'][number] | undefined {
   const last = entries.find(({ task }) => hasStarted(task));
   const node = last && cluster.node(last.task.nodeId);
-  return last?.task.status?.state === TaskState.FAILED && node && takesNewTasks(node)
-    ? last
-    : undefined;
+  return node && takesNewTasks(node) ? last : undefined;
 }
 
 /**

@@ -322,16 +322,16 @@ test('the copy of a former replica does not block the drain of a single one', as
   t.notDeepEqual(site.nodes, [first]);
 });
 
-test('the last replica keeps its own copy', async (t) => {
+test('a scale-down during an update keeps the first replica with its copy', async (t) => {
   const site = await Site.open();
   await site.startWeb({ replicas: 3 });
-  const [, second] = site.nodes;
+  const [first] = site.nodes;
   await site.update('web', restarted);
   await site.world.run(300);
   await site.update('web', (spec) => withReplicas(spec, 1));
   await site.world.run(10_000);
-  t.like(site.ready('web'), [{ slot: 2 }]);
-  t.deepEqual([site.nodes, site.problem], [[second], {}]);
+  t.like(site.ready('web'), [{ slot: 1 }]);
+  t.deepEqual([site.nodes, site.problem], [[first], {}]);
 });
 
 test('copies without records are recorded where they are, and nothing moves', async (t) => {

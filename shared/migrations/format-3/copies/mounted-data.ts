@@ -1,6 +1,7 @@
 // Lists the local volumes and host paths that can have a record. A name that is missed here gets its record from the leader
 // once the migration is committed, so the rules omit the rare cases.
 import type { Mount, Service, TaskSpec } from '../../../gen/shoal/v1/objects.ts';
+import { PLACE_VOLUME_LABEL } from '../../../labels/names.ts';
 
 const anyOf = (...patterns: string[]): RegExp => new RegExp(patterns.join('|'));
 
@@ -33,7 +34,7 @@ export function hasRecords({ spec, previousSpec }: Service): boolean {
   const isReplicated = spec?.mode?.$case === 'replicated' || spec?.mode?.$case === 'replicatedJob';
   return (
     isReplicated &&
-    spec.labels['shoal.place-volume']?.trim() !== 'ignore' &&
+    spec.labels[PLACE_VOLUME_LABEL]?.trim() !== 'ignore' &&
     [spec, previousSpec].some((one) => one?.task?.container?.mounts.some(sourceOf))
   );
 }

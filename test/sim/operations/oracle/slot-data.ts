@@ -50,7 +50,7 @@ type Slot = {
   history?: History | undefined;
   /** The task that has started last. */
   taskId?: string;
-  /** True if a task was assigned with `x-copies: per-node` since that start. */
+  /** True if a task was assigned with `x-copies: per-node`, or with separate copies and `prefer`, since that start. */
   mayLeave?: boolean;
 };
 
@@ -217,7 +217,14 @@ export class SlotData {
     // The data of another slot is checked when that slot's next task starts.
     const isOfSlot = (one: History) =>
       [...this.#slots.values()].some((slots) => slots.get(name)?.history === one);
-    return hasOtherReplicas ? [] : all.filter((one) => !isOfSlot(one));
+    // A new service shares the copy that a replica of another one uses, even if an unused copy has data.
+    const joinsReplica = [...this.#world.store.tasksOfNode(task.nodeId)].some(
+      (one) =>
+        one.serviceId !== task.serviceId &&
+        isWanted(one.desiredState) &&
+        storageNames(one).includes(name),
+    );
+    return hasOtherReplicas || joinsReplica ? [] : all.filter((one) => !isOfSlot(one));
   }
 
   /**
@@ -307,8 +314,10 @@ export class SlotData {
     const { disk } = this.#world.host(task.nodeId);
     const addsCopy = new Set<string>();
     for (const name of storageNames(task)) {
-      if (has(PLACE_COPIES_LABEL, 'per-node') && !has(PLACE_VOLUME_LABEL, 'require'))
-        this.#slotOf(task, name).mayLeave = true;
+      const isChosen =
+        has(PLACE_COPIES_LABEL, 'per-node') ||
+        (has(PLACE_VOLUME_LABEL, 'prefer') && hasSeparateCopies(spec));
+      if (isChosen && !has(PLACE_VOLUME_LABEL, 'require')) this.#slotOf(task, name).mayLeave = true;
       for (const history of this.#historiesOf(name)) {
         const isLost = this.#nodesOf(history).some((id) => !isUp(store.get('node', id)));
         // A host path does not move, so the policy also leaves it in a drain.
