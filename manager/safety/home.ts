@@ -11,6 +11,7 @@ import { PLACE_GROUP_LABEL } from '../../shared/labels/names.ts';
 import { isCordoned } from '../../shared/maintenance/plan.ts';
 import { volumeUse } from '../../shared/maintenance/volume-use.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
+import { isOnNode, isWanted } from '../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../shared/model/volume/bind-paths.ts';
 import { keptMountsOf, withKeptMounts } from '../../shared/model/volume/kept-mounts.ts';
 import { dataText } from '../../shared/model/volume/left-data.ts';
@@ -145,12 +146,37 @@ function hasOtherCopy(view: LocationView, service: Service, task: Task, data: Sl
 
 /** Returns a volume that a task lacks, because an earlier task of its slot has written to it after the task was created. */
 function missingKeptVolume(view: LocationView, service: Service, task: Task): SlotData | undefined {
-  const kept = keptMountsOf(service);
-  if (kept.length === 0 || isPreStart(task)) return undefined;
-  const own = slotData(service, task.spec, task.slot).map(({ name }) => name);
-  return slotData(service, withKeptMounts(task.spec, kept), task.slot).find(
-    ({ name }) => !own.includes(name) && boundCopy(view, service, task.slot, name)?.nodeId,
+  return lackedKeptVolumes(service, task).find(
+    ({ name }) => boundCopy(view, service, task.slot, name)?.nodeId,
   );
+}
+
+/** Returns the kept volumes of a slot in whose place a task still has anonymous ones. */
+function lackedKeptVolumes(service: Service, task: Task): SlotData[] {
+  const kept = keptMountsOf(service);
+  if (kept.length === 0 || isPreStart(task)) return [];
+  const own = slotData(service, task.spec, task.slot).map(({ name }) => name);
+  return slotData(service, withKeptMounts(task.spec, kept), task.slot).filter(
+    ({ name }) => !own.includes(name),
+  );
+}
+
+/** Returns why a task must not get a new copy of a kept volume: an earlier task of its slot can still write the first one. */
+export function firstWriteHoldOf(
+  view: LocationView,
+  service: Service,
+  task: Task,
+): Reason | undefined {
+  if (keptMountsOf(service).length === 0) return undefined;
+  for (const earlier of tasksBySlot(view, service.id).get(task.slot) ?? []) {
+    const isStopping = !isWanted(earlier.desiredState) && isOnNode(earlier);
+    if (!isStopping || isDown(view.get('node', earlier.nodeId))) continue;
+    const data = lackedKeptVolumes(service, earlier).find(
+      ({ name, isScratch }) => !isScratch && !boundCopy(view, service, task.slot, name),
+    );
+    if (data) return { code: 'held-for-writer', task: earlier.id, data: data.name };
+  }
+  return undefined;
 }
 
 /** Returns the volumes for which a set waits, because their node is down or was removed. */

@@ -1,18 +1,22 @@
 // Makes a node match the record of a copy that is not current.
-import { CopyState, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import { ShoalError } from '../../../shared/errors.ts';
+import { CopyState, type Node, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
-import { holdsNothing } from '../../../shared/volumes/holds-nothing.ts';
+import { isWithoutData } from '../../../shared/volumes/holds-nothing.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { replicaUsers } from '../../model/volumes/locations/bindings.ts';
 import { currentCopies, isUnwritten } from '../../model/volumes/locations/copies.ts';
 import { CopyDraft } from '../../model/volumes/locations/records.ts';
 import type { CopyEvent } from '../../model/volumes/locations/transitions.ts';
+import { askContents, type ContentsDeps } from '../../safety/ask-contents.ts';
 import type { MoverDeps } from './move.ts';
 import type { Outcome } from './transfer.ts';
 
+const CONTENTS_TIMEOUT_MS = 30_000;
+
 /** Performs the call that a copy's state requires, and stores the next state. The node of a call must be up. */
 export async function reconcileCopy(
-  deps: MoverDeps,
+  deps: MoverDeps & ContentsDeps,
   id: string,
   signal: AbortSignal,
 ): Promise<Outcome> {
@@ -34,7 +38,7 @@ export async function reconcileCopy(
 }
 
 async function eventOf(
-  deps: MoverDeps,
+  deps: MoverDeps & ContentsDeps,
   copy: VolumeLocation,
   signal: AbortSignal,
 ): Promise<CopyEvent | 'in-use' | undefined> {
@@ -45,13 +49,9 @@ async function eventOf(
       // A copy stays unchecked on a lost node only if it was unwritten.
       if (node === undefined) return 'holds-nothing';
       if (isDown(node)) return isUnwritten(store, copy) ? undefined : 'holds-data';
-      if (isHostPath(copy.volume))
-        return holdsNothing(node, copy.volume) ? 'holds-nothing' : 'holds-data';
-      return await check(deps, copy, signal);
-    case CopyState.LEFT: {
-      if (isDown(node) || isHostPath(copy.volume)) return undefined;
-      return await check(deps, copy, signal);
-    }
+      return await check(deps, node, copy, signal);
+    case CopyState.LEFT:
+      return node === undefined || isDown(node) ? undefined : await check(deps, node, copy, signal);
     case CopyState.OUTDATED:
     case CopyState.STAGED:
       if (node !== undefined && isDown(node)) return undefined;
@@ -64,12 +64,14 @@ async function eventOf(
 
 /** Asks a node whether the copy that tasks have left there has data. An unwritten copy is marked as outdated. */
 async function check(
-  deps: MoverDeps,
+  deps: MoverDeps & ContentsDeps,
+  node: Node,
   copy: VolumeLocation,
   signal: AbortSignal,
 ): Promise<CopyEvent | 'in-use' | undefined> {
   const { store, copier } = deps;
   const { volume, nodeId, state, succession } = copy;
+  if (isHostPath(volume)) return await checkHostPath(deps, node, volume, signal);
   const facts = await copier.inspect(nodeId, volume, signal);
   // The backups of a copy that had data remain of interest if the node has lost it.
   if (!facts.isPresent) return state === CopyState.LEFT ? undefined : 'holds-nothing';
@@ -82,6 +84,21 @@ async function check(
   if (isReplaced && facts.runningContainers.length === 0)
     await retire(deps, copy, facts.copyId, signal);
   return 'holds-nothing';
+}
+
+/** A node lists each host path that its tasks have mounted, until that is empty and unused. */
+async function checkHostPath(
+  deps: ContentsDeps,
+  node: Node,
+  path: string,
+  signal: AbortSignal,
+): Promise<CopyEvent | 'in-use'> {
+  const query = { timeoutMs: CONTENTS_TIMEOUT_MS };
+  const { storage, problem } = await askContents(deps, node, query, signal);
+  const held = storage.find(({ name }) => name === path);
+  if (held !== undefined && !isWithoutData(held)) return 'holds-data';
+  if (problem !== '') throw new ShoalError('unavailable', problem);
+  return held?.isOpen ? 'in-use' : 'holds-nothing';
 }
 
 async function markOutdated(

@@ -34,7 +34,7 @@ import {
 } from '../../model/volumes/locations/slot-volumes.ts';
 import { isActive, setOfTask, type VolumeSet } from '../../model/volumes/locations/volume-set.ts';
 import { formerServerHoldOf } from '../../safety/database-servers.ts';
-import { type Home, homeOf } from '../../safety/home.ts';
+import { firstWriteHoldOf, type Home, homeOf } from '../../safety/home.ts';
 import { retiredHoldOf } from '../../safety/retired-data.ts';
 import { oneOffHoldOf } from '../../safety/step-writers.ts';
 import { holdingTransfers, outdatedHoldOf } from '../../safety/transfers.ts';
@@ -167,7 +167,12 @@ export function separateGroupOf(
       (service && outdatedHoldOf(store, service, first)) ??
       tasks
         .values()
-        .map((task) => oneOffHoldOf(store, task) ?? formerServerHoldOf(store, task))
+        .map(
+          (task) =>
+            oneOffHoldOf(store, task) ??
+            formerServerHoldOf(store, task) ??
+            (service && firstWriteHoldOf(store, service, task)),
+        )
         .find(Boolean) ??
       retiredHoldOf(store, tasks),
     deleting: deletingNodesOf(store, tasks),

@@ -25,7 +25,8 @@ import { isDrained, isUp } from './facts.ts';
 
 /** A sequence of writes that began in an empty volume or host path. A copy has all of them if it has the last one. */
 type History = {
-  readonly name: string;
+  /** The name under which it was last written, which `--keep-data` changes. */
+  name: string;
   readonly createdAtMs: number;
   lastWrite: number;
   /** The node of the last write. */
@@ -100,7 +101,7 @@ export class SlotData {
     if (isWriting || isOutdated) {
       history ??= this.#newHistory(host, name);
       world.lineage.append(copy);
-      Object.assign(history, { lastWrite: copy.lastWrite, nodeId: host.id });
+      Object.assign(history, { name, lastWrite: copy.lastWrite, nodeId: host.id });
       this.#historyOfWrite.set(copy.lastWrite, history);
       world.journal.count('acknowledged uploads');
     }
@@ -139,6 +140,10 @@ export class SlotData {
       history.isGivenUp = history !== chosen && !kept.includes(history);
       if (history === chosen) history.isReleased = false;
     }
+    // A replica that follows the choice leaves its separate copies of other names.
+    for (const other of new Set(tasks.flatMap(storageNames)))
+      if (other !== name && this.#spread.has(other))
+        for (const history of this.#historiesOf(other)) history.isReleased = true;
   }
 
   /** A prune has deleted a copy. It is documented to do so if no service mounts the volume, or the copy was given up. */

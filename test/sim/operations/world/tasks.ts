@@ -145,12 +145,15 @@ export class Tasks {
     });
   }
 
-  /** Unlike the agent, the model never waits for the task of another service, so the managers alone must order those. */
+  /** Unlike the agent, the model waits for another service's task only if the managers have deleted it, and so cannot order the two. */
   #awaitsWriter(task: Task): boolean {
     const stopping = [...this.#runners.values()]
       .filter(({ isStopping, state }) => isStopping && hasProcess(state))
-      .filter((other) => other.task.serviceName === task.serviceName)
-      .map((other) => ({ task: other.task, isRemoved: false, released: Promise.resolve() }));
+      .map((other) => ({
+        task: other.task,
+        isRemoved: this.#world.store.get('task', other.task.id) === undefined,
+        released: Promise.resolve(),
+      }));
     return this.#world.code.formerWriters(task, stopping).length > 0;
   }
 
