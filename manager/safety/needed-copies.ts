@@ -45,9 +45,12 @@ export function isNeededCopy(view: ReadView, volume: string, nodeId: string): bo
 function isUsed(view: ReadView, volume: string, nodeId: string): boolean {
   const own = view.byKey('location', 'volume', volume).find((copy) => copy.nodeId === nodeId);
   if (own !== undefined && usersOf(view, own).length > 0) return true;
-  const isOfRemoved = own?.bindings.some(({ service }) => !view.byName('service', service));
-  if (isOfRemoved && [...view.all('service')].some(({ spec }) => mountsSource(spec, volume)))
-    return true;
+  const slots = (own?.bindings ?? []).flatMap(({ service, slot }) =>
+    view.byName('service', service) ? [] : slot || 1,
+  );
+  const isInherited = () =>
+    [...view.all('service')].some(({ spec }) => mountsSource(spec, volume, slots));
+  if (slots.length > 0 && isInherited()) return true;
   return usesOfCopy(view, volume, nodeId).length > 0;
 }
 

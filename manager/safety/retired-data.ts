@@ -83,9 +83,13 @@ export function touches(spec: ServiceSpec | undefined, place: Place): boolean {
   return spec !== undefined && mountedPaths(spec).some((path) => intersects(pathOf(place), path));
 }
 
-/** Reports whether a spec mounts a volume or a host path, or a directory in it. */
-export function mountsSource(spec: ServiceSpec | undefined, source: string): boolean {
-  return spec !== undefined && mountedPaths(spec).some((path) => isWithin(source, path));
+/** Reports whether a spec mounts a volume or a host path, or a directory in it. `slots` defaults to those of the spec. */
+export function mountsSource(
+  spec: ServiceSpec | undefined,
+  source: string,
+  slots?: number[],
+): boolean {
+  return spec !== undefined && mountedPaths(spec, slots).some((path) => isWithin(source, path));
 }
 
 /** Returns the mounts of a spec as `VOLUME/SUBPATH` or `/HOST/PATH`. The root of the host contains everything, and is omitted. */

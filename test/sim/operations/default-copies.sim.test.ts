@@ -5,9 +5,12 @@ import { dataUnavailable } from '../../../manager/problems/lost-data.ts';
 import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
 import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { leftDataCause } from '../../../shared/model/volume/left-data.ts';
 import { partialFake } from '../../support/partial-fake.ts';
+import { UnnamedVolumes } from './data/unnamed-volumes.ts';
+import { SlotData } from './oracle/slot-data.ts';
 import { PER_NODE, Site } from './scripts/site.ts';
 import { restarted, type SpecOptions, serviceSpec } from './specs.ts';
 import { FILE_SERVER } from './world/disk.ts';
@@ -343,6 +346,47 @@ test('a host path that is found on a file server after the first start is not le
   const uses = site.ready('web').flatMap(({ localVolumes }) => localVolumes?.uses ?? []);
   t.is(site.nodes.length, 1);
   t.deepEqual([uses.filter(({ leftOn }) => leftOn !== ''), site.problem], [[], {}]);
+});
+
+test('a host path that a removed replica has never written is not left behind', async (t) => {
+  const site = await Site.open();
+  const first = await site.startWeb({ labels: {}, data: [PATH] });
+  site.world.ledger.write = () => undefined;
+  await scale(site, 2);
+  t.is(new Set(site.nodes).size, 2);
+  await site.update('web', (spec) => withReplicas({ ...spec, labels: COMPOSE }, 1));
+  await site.world.run(10_000);
+  const copies = site.world.store.byKey('location', 'name', PATH);
+  t.deepEqual([copies.map(({ nodeId }) => nodeId), site.problem], [[first], {}]);
+});
+
+test('a prune keeps the volume of a removed slot after a rename of its service', async (t) => {
+  const site = await Site.open();
+  const data = ['own-{{.Task.Slot}}'];
+  const [, second = ''] = await site.start(serviceSpec('web', 'web:1', { replicas: 2, data }));
+  await scale(site, 1);
+  await site.remove('service', 'web');
+  await site.start(serviceSpec('app', 'web:1', { data }));
+  t.true(isNeededCopy(site.world.store, 'own-2', second));
+});
+
+test('a replica gets the anonymous volume that its previous task first writes while it stops', async (t) => {
+  const site = await Site.open(3, true);
+  const unnamed = new UnnamedVolumes(new SlotData(site.world));
+  site.world.ledger.write = (host, task) =>
+    unnamed.use(host, task, task.slot === 2 || !isWanted(task.desiredState));
+  const [first = ''] = await site.start(serviceSpec('web', 'web:1', { replicas: 2 }));
+  await site.world.run(5_000);
+  const holders = () =>
+    site.world.members.flatMap(({ id, disk }) =>
+      [...disk.volumes].some(([name, copy]) => /-1$/.test(name) && copy.lastWrite && !copy.movedTo)
+        ? id
+        : [],
+    );
+  await site.drainNode(first);
+  await site.world.run(10_000);
+  t.not(site.nodes[0], first);
+  t.deepEqual([holders(), site.problem], [[site.nodes[0]], {}]);
 });
 
 test('a task with a path on a file server does not fail over to a node without one', async (t) => {

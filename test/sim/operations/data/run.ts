@@ -182,7 +182,10 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const choiceOf = () => {
     const problem =
       problemOf('data-unavailable') ?? (isSplit() ? problemOf('copies-separate') : undefined);
-    return REMEDY.exec(problem?.details?.remedy ?? '');
+    const remedy = problem?.details?.remedy ?? '';
+    // The model cannot restore a volume, so its user takes the other choice that the waiting task names.
+    const reasons = session.tasks(name).map(({ status }) => status?.err ?? '');
+    return REMEDY.exec(remedy.includes('backup restore') ? [remedy, ...reasons].join() : remedy);
   };
   for (let choices = 0; !isComplete(); choices++) {
     await world.until(`${name} to run`, () => isComplete() || choiceOf() !== null, 400_000, 500);

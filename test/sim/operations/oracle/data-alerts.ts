@@ -1,5 +1,5 @@
 // Compares each problem about data with the disks, at the commit that raises it. It reads no record of volumes.
-import type { Alert } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { Alert, Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Observer } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import { storageNames } from '../world/tasks.ts';
@@ -27,6 +27,8 @@ export class DataAlerts implements Observer {
   readonly #assigned = new Set<string>();
   /** When each node was last drained. */
   readonly #drainedAtMs = new Map<string, number>();
+  /** When each node was last expected back with its volumes. */
+  readonly #expectedAtMs = new Map<string, number>();
 
   /** `isStateless` reports whether a service has nothing that it must wait for. */
   constructor(world: World, isStateless: (service: string) => boolean) {
@@ -39,6 +41,8 @@ export class DataAlerts implements Observer {
     for (const { table, action, object, previous } of changes) {
       if (table === 'node' && isDrained(previous))
         this.#drainedAtMs.set(object.id, this.#world.nowMs);
+      if (table === 'node' && isExpectedBack(previous))
+        this.#expectedAtMs.set(object.id, this.#world.nowMs);
       if (table === 'task' && object.nodeId !== '' && !previous?.nodeId)
         for (const name of storageNames(object)) this.#assigned.add(`${object.nodeId} ${name}`);
       if (table !== 'alert' || action === 'remove' || !KINDS.includes(object.kind)) continue;
@@ -142,8 +146,10 @@ export class DataAlerts implements Observer {
 
   /** A task waits for an unwritten volume whose node reboots, or keeps its volumes during a drain. */
   #isAwaited({ id, disk }: Host, name: string): boolean {
-    const node = this.#world.store.get('node', id);
-    return disk.isUnwritten(name) && (isRebooting(node) || node?.spec?.keepVolumes === true);
+    const { store, nowMs } = this.#world;
+    const wasExpected =
+      nowMs - (this.#expectedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) <= RETURN_MS;
+    return disk.isUnwritten(name) && (wasExpected || isExpectedBack(store.get('node', id)));
   }
 
   #isLost({ id, isConnected, changedAtMs }: Host): boolean {
@@ -151,3 +157,6 @@ export class DataAlerts implements Observer {
     return !isConnected || nowMs - changedAtMs <= RETURN_MS || !store.get('node', id);
   }
 }
+
+const isExpectedBack = (node: Node | undefined) =>
+  isRebooting(node) || node?.spec?.keepVolumes === true;

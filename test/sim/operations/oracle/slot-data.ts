@@ -25,8 +25,7 @@ import { isDrained, isUp } from './facts.ts';
 
 /** A sequence of writes that began in an empty volume or host path. A copy has all of them if it has the last one. */
 type History = {
-  /** The name under which it was last written, which `--keep-data` changes. */
-  name: string;
+  readonly name: string;
   readonly createdAtMs: number;
   lastWrite: number;
   /** The node of the last write. */
@@ -71,6 +70,8 @@ export class SlotData {
   readonly #assignments = new Map<string, Assignment>();
   /** The id of each task with each name that it has used. */
   readonly #started = new Set<string>();
+  /** The node on which a slot number last used a name, under any name of its service. */
+  readonly #lastNodes = new Map<string, string>();
   /** The starts without data that `shoal status` has not listed yet. */
   readonly #unreported = new Map<History, string>();
   /** By name. */
@@ -96,12 +97,14 @@ export class SlotData {
       world.fail('data', `${taskName(task)} uses an outdated copy of ${name}`);
     // A chosen copy starts another history, so that the later writes must still be stored.
     let history = isOutdated ? undefined : found;
+    // A task can have continued the history on another node while the choice was stopping it.
+    if (isOutdated && found === this.#choices.get(name)?.history) found.isGivenUp = true;
     const slot = this.#slotOf(task, name);
     if (!this.#started.has(`${task.id} ${name}`)) this.#start(task, name, history);
     if (isWriting || isOutdated) {
       history ??= this.#newHistory(host, name);
       world.lineage.append(copy);
-      Object.assign(history, { name, lastWrite: copy.lastWrite, nodeId: host.id });
+      Object.assign(history, { lastWrite: copy.lastWrite, nodeId: host.id });
       this.#historyOfWrite.set(copy.lastWrite, history);
       world.journal.count('acknowledged uploads');
     }
@@ -190,6 +193,7 @@ export class SlotData {
     this.#started.add(`${task.id} ${name}`);
     this.#checkStart(task, name, slot, history);
     Object.assign(slot, { taskId: task.id, mayLeave: false });
+    this.#lastNodes.set(`${task.slot} ${name}`, task.nodeId);
   }
 
   #checkStart(task: Task, name: string, slot: Slot, history: History | undefined): void {
@@ -216,6 +220,11 @@ export class SlotData {
   /** Returns the histories of which a slot without data should have received one, instead of an empty copy. */
   #expectedByNewSlot(task: Task, name: string, all: readonly History[]): readonly History[] {
     if (!this.#spread.has(name) || this.#assignments.get(task.id)?.addsCopy.has(name)) return all;
+    const isGlobal = this.#world.store
+      .get('service', task.serviceId)
+      ?.spec?.mode?.$case.startsWith('global');
+    // A renamed service keeps the separate copies of its slots, also the empty ones.
+    if (isGlobal || this.#lastNodes.get(`${task.slot} ${name}`) === task.nodeId) return [];
     const hasOtherReplicas = [...this.#world.store.tasksOfService(task.serviceId)].some(
       (one) => one.slot !== task.slot && isWanted(one.desiredState),
     );
