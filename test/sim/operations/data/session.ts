@@ -245,7 +245,13 @@ export class Session extends Client {
             text.startsWith(`${object.spec?.name} returns to its earlier volume`),
           );
         if (from === to) continue;
-        if (!isAnnounced) this.writes.rename(release.stack, from, to);
+        if (!isAnnounced)
+          this.writes.rename(
+            release.stack,
+            from,
+            to,
+            release.carries.some((carry) => carry.to?.source === to),
+          );
         else if (this.writes.isCurrent(release.stack, to)) this.writes.separate(release.stack, to);
         else this.writes.giveUp(release.stack, to);
       }

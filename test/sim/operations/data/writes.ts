@@ -89,8 +89,9 @@ export class Writes {
     for (const key of names) this.#data.delete(key);
   }
 
-  /** A command has changed a service's source without saying that it gives anything up. */
-  rename(stack: string, from: string, to: string): void {
+  /** A command has changed a service's source without saying that it gives anything up. `isCopied` also applies to an empty source. */
+  rename(stack: string, from: string, to: string, isCopied: boolean): void {
+    if (isCopied && this.#dataAt(stack, from).lastWrite === 0) this.giveUp(stack, to);
     if (this.isCurrent(stack, from)) this.#data.set(`${stack} ${to}`, this.#dataAt(stack, from));
   }
 
