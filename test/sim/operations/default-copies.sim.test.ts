@@ -203,6 +203,20 @@ test('replicas that share a written bind all continue with the copy that is chos
   t.deepEqual([site.nodes, site.holdersOf('media')], [[second, second], [second]]);
 });
 
+test('the left copy of a shared bind cannot be moved, and stays reported', async (t) => {
+  const site = await Site.open(3, true);
+  const bind = bindVolumeName('shop', './uploads');
+  await site.startWeb({ labels: COMPOSE, replicas: 2, data: [bind] });
+  await scale(site, 1);
+  await scale(site, 2);
+  const [used = ''] = site.nodes;
+  const left = site.holdersOf(bind).find((id) => id !== used) ?? '';
+  await t.throwsAsync(choose(site, 'move', bind, used, left), {
+    message: /current copy .* is not on/,
+  });
+  t.like(site.problem, { cause: leftDataCause(bind, left) });
+});
+
 test('with the policy prefer, replicas leave a written bind only if its node is lost', async (t) => {
   const site = await Site.open(3, true);
   const labels = { ...COMPOSE, 'shoal.place-volume': 'prefer' };

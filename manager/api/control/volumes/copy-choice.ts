@@ -28,7 +28,7 @@ import {
 } from '../../../model/volumes/locations/bindings.ts';
 import { boundCopy, currentCopies, isWritten } from '../../../model/volumes/locations/copies.ts';
 import type { CopyDraft, Place } from '../../../model/volumes/locations/records.ts';
-import { slotData } from '../../../model/volumes/locations/slot-volumes.ts';
+import { slotData, wantsOneCopy } from '../../../model/volumes/locations/slot-volumes.ts';
 import {
   activeTasks,
   isActive,
@@ -242,7 +242,8 @@ export function leftOfReplicas(
     .all(volume)
     .find((one) => isLeft(one) && [one.nodeId, one.nodeName].includes(fromNode));
   const users = left ? separateUsers(view, volume) : [];
-  if (left === undefined || users.length === 0) return undefined;
+  // No replica of a service that shares one copy would take an idle one, whose data would then be hidden.
+  if (left === undefined || users.length === 0 || users.some(wantsOneCopy)) return undefined;
   return adoptedCopy(
     view,
     draft,
