@@ -81,6 +81,7 @@ export class Agent {
   clone(): Agent {
     const clone = new Agent(this.#description, this.#deps, `${this.host}-clone`);
     clone.disk = this.disk;
+    clone.containers.copyFrom(this.containers);
     return clone;
   }
 

@@ -37,6 +37,20 @@ export class Containers {
     return [...this.#lives.values()].filter(isRunning).map(({ task }) => task);
   }
 
+  /** Takes the containers that a copy of another server's disk has. None of them runs. */
+  copyFrom(original: Containers): void {
+    for (const [id, life] of original.#lives) {
+      const state = isRunning(life)
+        ? { ...stateOf('exited'), exitCode: 255 }
+        : life.container.state;
+      this.#lives.set(id, {
+        container: { ...life.container, state },
+        task: life.task,
+        waiters: [],
+      });
+    }
+  }
+
   killAll(): void {
     for (const life of this.#lives.values()) this.#exit(life, 255);
   }

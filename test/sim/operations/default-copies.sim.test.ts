@@ -235,6 +235,19 @@ test('with the policy prefer, replicas leave a written bind only if its node is 
   t.like(site.problem, { cause: leftDataCause(bind, first) });
 });
 
+test('the choice of a left copy reports the volumes that return with it', async (t) => {
+  const site = await Site.open();
+  const labels = { 'shoal.place-volume': 'prefer' };
+  const first = await site.startWeb({ labels, data: ['uploads', 'other'] });
+  await lose(site, first);
+  await repair(site, first);
+  const changed = await site.changeLocation('use', 'uploads', first);
+  t.deepEqual(
+    changed.map(({ location }) => `${location?.volume} ${location?.nodeId}`),
+    [`uploads ${first}`, `other ${first}`],
+  );
+});
+
 test('two copies with the same name never move to one node', async (t) => {
   const site = await Site.open();
   await site.startWeb({ labels: {}, replicas: 2, data: ['uploads', 'other'] });

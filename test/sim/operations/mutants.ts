@@ -259,7 +259,7 @@ const ROWS: readonly Row[] = [
   ['volumes that are used together get their copies on different nodes', `${REPLICATED}/placement.ts`, '-siblingsOn(view, needs.spec, node, other),', '', /waiting for the failover|different nodes/, CONVERSION],
   ['a cluster with one manager converts a volume', 'manager/api/control/volumes/replace-replicated.ts', 'checkManagers(view);', '', /was not refused/, story('a cluster with one manager is to replicate a volume')],
   ['the volumes of a new stack are spread', 'manager/scheduling/scheduler/plan.ts', 'if (stackData === undefined ||', 'if (true ||', /more than one node/, story('a new stack has three services with volumes')],
-  ['a constraint evicts a task that waits for a reboot', 'manager/scheduling/orchestrator/eviction-reason.ts', 'if (restarts || node', 'if (node', /before its replacement is prepared/, story('a node stops meeting a constraint while it prepares for a reboot')],
+  ['a constraint evicts a task that waits for a reboot', 'manager/scheduling/orchestrator/eviction-reason.ts', 'if (restarts || node', 'if (node', /the end of the plan/, story('a node stops meeting a constraint while it prepares for a reboot')],
   ['the spread counts the task that is being replaced', 'manager/scheduling/scheduler/group.ts', 'outgoing && countByNode(outgoing)', 'undefined', /share a node/, story('two replicas on two nodes are updated again and again')],
   // Growth and stalled writes
   ['a volume does not grow', MONITOR, 'change > 0 ||', '', /full below its limit/, usage('a volume fills up to its limit, across a failover')],

@@ -63,13 +63,13 @@ export function selectedCopy(
   return found[0];
 }
 
-/** Makes the volume of a node current, and returns its record. The copies that tasks have left are then abandoned. */
+/** Makes the volume of a node current, and returns the records that this changes. The copies that tasks have left are then abandoned. */
 export function useCopy(
   view: ReadView,
   draft: CopyDraft,
   choice: Choice,
   node: Node,
-): VolumeLocation {
+): VolumeLocation[] {
   const { volume, copyId } = choice;
   const place = { nodeId: node.id, copyId, start: CopyStart.ADOPT };
   const separate = isSharedBind(view, volume) ? [] : separateUsers(view, volume);
@@ -77,19 +77,19 @@ export function useCopy(
   const isSplit = choice.fromNode !== '' && splitCopies(view, volume).length > 1;
   const spread = usersOfName(view, volume).filter((service) => isSplit || isSpread(view, service));
   if (separate.length > 0 || spread.length > 0)
-    return useOneOfSeveral(view, draft, choice, node, { separate, spread });
+    return [useOneOfSeveral(view, draft, choice, node, { separate, spread })];
   const location = selectedCopy(view, choice);
-  if (location === undefined) return draft.create(volume, place);
+  if (location === undefined) return [draft.create(volume, place)];
   const set = setOfLocation(view, location);
   const isRunning = ({ nodeId, status }: Task) =>
     nodeId === node.id && status?.state === TaskState.RUNNING;
   // The volumes that were left on the node together with this one return too.
   const isAffected = (one: VolumeLocation) =>
-    one.id === location.id ||
-    (location.nodeId === node.id
+    location.nodeId === node.id
       ? one.nodeId === node.id
-      : draft.formerOf(one).some((former) => former.nodeId === node.id && isLeft(former)));
-  for (const one of set.locations.filter(isAffected)) {
+      : draft.formerOf(one).some((former) => former.nodeId === node.id && isLeft(former));
+  const returning = set.locations.filter((one) => one.id !== location.id && isAffected(one));
+  for (const one of [location, ...returning]) {
     const rival = draft.on(one.volume, node.id);
     if (rival !== undefined && rival.id !== one.id) displace(view, draft, rival, one);
     // A copy that is in use keeps its id. Otherwise, the node adopts whichever volume it has.
@@ -106,7 +106,7 @@ export function useCopy(
       takesNewTasks(node)
     )
       recallReplica(view, draft, service, volume, node, place);
-  return draft.update(location);
+  return [location, ...returning].map((one) => draft.update(one));
 }
 
 /** Chooses a copy for services that have several. Those in `spread` default to one copy, so all their replicas join it. */
@@ -182,7 +182,7 @@ export function useRestoredCopy(
     stored !== undefined &&
     !isDown(view.get('node', stored.nodeId)) &&
     activeTasks(setOfLocation(view, stored)).some(({ nodeId }) => nodeId === stored.nodeId);
-  return isInUse ? undefined : useCopy(view, draft, choice, node);
+  return isInUse ? undefined : useCopy(view, draft, choice, node)[0];
 }
 
 /**

@@ -135,7 +135,7 @@ function changesOf(
   const obstacle = action === 'cancel' ? undefined : replacementObstacle(view, affected);
   if (obstacle !== undefined) throw precondition(`${obstacle}: wait until that has ended`);
   const choice = { volume, fromNode, copyId: id };
-  if (action === 'use') return [useCopy(view, draft, choice, usableNode(view, request))];
+  if (action === 'use') return useCopy(view, draft, choice, usableNode(view, request));
   if (action === 'restored')
     return [useRestoredCopy(view, draft, choice, usableNode(view, request)) ?? []].flat();
   if (action === 'empty') return useNoCopy(view, draft, choice, isRetired);

@@ -198,8 +198,8 @@ export const COMMANDS = {
     if (holders.length === 0) return;
     const nodeId = world.random.pick(holders);
     await it.activate(nodeId);
-    await it.changeLocation('use', volume, nodeId);
-    it.uploads.choose(volume, nodeId);
+    for (const { location } of await it.changeLocation('use', volume, nodeId))
+      it.uploads.choose(location?.volume ?? '', nodeId);
     const { lastWrite = 0 } = world.host(nodeId).disk.volumes.get(volume) ?? {};
     // A host path can keep the service on another node.
     const isTied = it

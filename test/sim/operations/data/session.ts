@@ -184,12 +184,13 @@ export class Session extends Client {
     const request = { action, volume, node, fromNode };
     world.journal.note('operator', `follows the remedy ${JSON.stringify(request)}`);
     world.journal.count('remedies followed');
-    await this.call((control) => control.changeVolumeLocation(request)).catch((error: Error) =>
-      world.fail('alerts', `the remedy is refused: ${error.message}`),
+    const response = await this.call((control) => control.changeVolumeLocation(request)).catch(
+      (error: Error) => world.fail('alerts', `the remedy is refused: ${error.message}`),
     );
     if (action === 'move') return;
     this.giveUp(volume);
-    this.uploads.choose(volume, node);
+    const reported = (response?.locations ?? []).flatMap(({ location }) => location?.volume ?? []);
+    for (const name of new Set([volume, ...reported])) this.uploads.choose(name, node);
   }
 
   giveUp(source: string): void {

@@ -7,9 +7,11 @@ import type { StackServerLoss } from '../../../../shared/gen/shoal/v1/operations
 import { AVAILABILITY_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { isOpenPhase } from '../../../../shared/model/volume/replacement.ts';
 import { isLive } from '../oracle/facts.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
+import { storageNames } from '../world/tasks.ts';
 import { publicAddressOf } from '../world/zone.ts';
 import type { OnlyCopy } from './programs.ts';
 import { PEER } from './specs.ts';
@@ -76,7 +78,7 @@ export class LossOracle {
     const serving = specs.filter((spec) => this.#serves(spec));
     const lasting = serving.filter((spec) => !this.#endsWithDrain(spec, host));
     const promised = (survives ? specs : lasting).filter(
-      ({ name }) => !services.includes(name) && !isDoubted(name),
+      ({ name }) => !services.includes(name) && !isDoubted(name) && !this.#isConverted(name),
     );
     host.die();
     await world.run(SETTLE_MS);
@@ -101,6 +103,16 @@ export class LossOracle {
     for (const { nodeId, status } of client.tasks(name).filter(isLive))
       if (nodeId === '' && /is on n\d+, which/.test(status?.err ?? ''))
         world.fail('loss', `${name} has no data, but does not fail over: ${status?.err}`);
+  }
+
+  /** Reports whether the operator's conversion of a volume is about to stop a service, whose rules may then allow no node. */
+  #isConverted(name: string): boolean {
+    const { world, client } = this.#scene;
+    const names = client.tasks(name).flatMap(storageNames);
+    return (world.store.cluster()?.volumeReplacements ?? []).some(
+      ({ phase, volumes }) =>
+        isOpenPhase(phase) && volumes.some(({ volume }) => names.includes(volume)),
+    );
   }
 
   /** Reports whether the drain of another host is about to stop a service whose new tasks already find no node. */

@@ -8,6 +8,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL, PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import {
   isAnonymousVolumeName,
   isBindVolumeName,
@@ -72,7 +73,10 @@ export class Programs {
     const others = this.#world.hosts.filter((one) => one !== host && one.isOn);
     const kept = others.flatMap((one) => this.#storageOf(one));
     const own = this.#storageOf(host);
-    return own.flatMap(({ kind, name, content }) => {
+    return own.flatMap(({ kind, name, content, taskId }) => {
+      // The files of a task that is being stopped end with it, whether or not the host is lost.
+      const task = this.#world.store.get('task', taskId ?? '');
+      if (kind === 'files' && task && !isWanted(task.desiredState)) return [];
       const lastWrite = content?.lastWrite ?? 0;
       const hasWrite = (one: Place) => this.#world.lineage.includes(one.content, lastWrite);
       const service = this.#writers.get(lastWrite);

@@ -78,6 +78,8 @@ export class SlotData {
   readonly #choices = new Map<string, Choice>();
   /** The node and the last write of each copy that `shoal volume use` has chosen. */
   readonly #chosenCopies = new Set<string>();
+  /** The names that a global service has mounted. */
+  readonly #ofGlobal = new Set<string>();
   /** The names of which a spec has asked for separate copies. */
   readonly #spread = new Set<string>();
 
@@ -219,12 +221,13 @@ export class SlotData {
 
   /** Returns the histories of which a slot without data should have received one, instead of an empty copy. */
   #expectedByNewSlot(task: Task, name: string, all: readonly History[]): readonly History[] {
-    if (!this.#spread.has(name) || this.#assignments.get(task.id)?.addsCopy.has(name)) return all;
-    const isGlobal = this.#world.store
-      .get('service', task.serviceId)
-      ?.spec?.mode?.$case.startsWith('global');
+    if (!this.#spread.has(name)) return all;
+    // None of a global service's copies is the volume's data, and neither is one that a replica starts after the assignment.
+    if (this.#ofGlobal.has(name)) return [];
+    const { atMs = 0, addsCopy } = this.#assignments.get(task.id) ?? {};
+    if (addsCopy?.has(name)) return all.filter(({ createdAtMs }) => createdAtMs <= atMs);
     // A renamed service keeps the separate copies of its slots, also the empty ones.
-    if (isGlobal || this.#lastNodes.get(`${task.slot} ${name}`) === task.nodeId) return [];
+    if (this.#lastNodes.get(`${task.slot} ${name}`) === task.nodeId) return [];
     const hasOtherReplicas = [...this.#world.store.tasksOfService(task.serviceId)].some(
       (one) => one.slot !== task.slot && isWanted(one.desiredState),
     );
@@ -408,8 +411,11 @@ export class SlotData {
     for (const { action, table, object, previous } of changes) {
       if (table === 'node') this.#noteReport(object);
       if (table === 'service' && hasSeparateCopies(object.spec))
-        for (const { source, volume } of object.spec?.task?.container?.mounts ?? [])
-          this.#spread.add(volume?.driverOptions.device ?? source);
+        for (const { source, volume } of object.spec?.task?.container?.mounts ?? []) {
+          const name = volume?.driverOptions.device ?? source;
+          this.#spread.add(name);
+          if (object.spec?.mode?.$case.startsWith('global')) this.#ofGlobal.add(name);
+        }
       if (table === 'alert')
         for (const history of this.#unreported.keys())
           if (this.#isReported(history.name)) this.#unreported.delete(history);

@@ -63,7 +63,8 @@ export const OVERRIDE_STORIES = {
   },
   'a node stops meeting a constraint while it prepares for a reboot': async (steps) => {
     const task = { placement: { constraints: ['node.labels.retired!=true'] } };
-    const spec = serviceSpec('files', 'files:1', { data: [`${FILE_SERVER}/files`], task });
+    const labels = { 'shoal.place-volume': 'prefer' };
+    const spec = serviceSpec('files', 'files:1', { data: ['/srv/files'], labels, task });
     const id = await steps.startOne(spec);
     await steps.reboot(id, 5_000);
     await steps.untilPhase(id, 'moving');
