@@ -68,7 +68,9 @@ export function homeOf(view: LocationView, set: VolumeSet): Home {
   if (first === undefined) return homeOfGroup(view, set);
   const { nodeId, volume, move } = first;
   const here = `${dataText(volume)} is on ${hostnameOf(view, nodeId)}`;
-  const progress = move && moveProgress(view, first);
+  // A host path has the move of its set, but stays on its node.
+  const moving = [first, ...others].find((copy) => copy.move && !isHostPath(copy.volume));
+  const progress = move && moveProgress(view, moving ?? first);
   const apart = others.find((other) => other.nodeId !== nodeId);
   if (apart !== undefined) {
     const there = `${dataText(apart.volume)} is on ${hostnameOf(view, apart.nodeId)}`;

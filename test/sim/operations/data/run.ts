@@ -27,6 +27,7 @@ const PROXY_SERVICE = `${STACK}_${PROXY}`;
 const FAILOVER_MS = 15_000;
 /** Matches the command with which the remedy for a waiting task chooses a copy or none, or moves a copy. */
 const REMEDY = /"shoal volume (use|move) (\S+) (?:(?:--to )?(n\d+)|--empty)(?: --from (n\d+))?"/;
+const BLOCKED = /cannot move yet: no node can take it/;
 const MAX_CHOICES = 6;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
@@ -183,16 +184,30 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
     const problem =
       problemOf('data-unavailable') ?? (isSplit() ? problemOf('copies-separate') : undefined);
     const remedy = problem?.details?.remedy ?? '';
-    // The model cannot restore a volume, so its user takes the other choice that the waiting task names.
     const reasons = session.tasks(name).map(({ status }) => status?.err ?? '');
-    return REMEDY.exec(remedy.includes('backup restore') ? [remedy, ...reasons].join() : remedy);
+    // The model cannot restore a volume, so its user takes the other choice that the waiting task names.
+    const named = reasons.filter((text) => remedy.includes('backup restore') || BLOCKED.test(text));
+    return REMEDY.exec([remedy, ...named].join());
   };
+  const refusedMove = () =>
+    world.store
+      .byKey('location', 'service', name)
+      .find(
+        ({ volume, move }) => !volume.startsWith('/') && move?.problem.includes('--allow-downtime'),
+      );
   for (let choices = 0; !isComplete(); choices++) {
-    await world.until(`${name} to run`, () => isComplete() || choiceOf() !== null, 400_000, 500);
+    await world.until(
+      `${name} to run`,
+      () => isComplete() || choiceOf() !== null || refusedMove() !== undefined,
+      400_000,
+      500,
+    );
     // The problem about a node that has just returned ends without a choice.
     if (await world.reaches(isComplete, 10_000, 500)) return;
     const [, verb, source = '', nodeId = '', fromNode = ''] = choiceOf() ?? [];
     if (choices === MAX_CHOICES) world.fail('progress', `the remedies do not start ${name}`);
+    const { volume, move } = refusedMove() ?? {};
+    if (volume && move) await session.changeLocation('move', volume, move.toNodeId, true);
     const action = verb === 'move' ? verb : nodeId === '' ? 'empty' : 'use';
     if (source !== '') await session.followRemedy(action, source, nodeId, fromNode);
   }

@@ -104,7 +104,10 @@ export class SlotData {
     const slot = this.#slotOf(task, name);
     if (!this.#started.has(`${task.id} ${name}`)) this.#start(task, name, history);
     if (isWriting || isOutdated) {
+      const isFirst = history === undefined;
       history ??= this.#newHistory(host, name);
+      // The slot has failed over before this first write of a task that is cut off.
+      if (isFirst && !host.isConnected && slot.taskId !== task.id) history.isReleased = true;
       world.lineage.append(copy);
       Object.assign(history, { lastWrite: copy.lastWrite, nodeId: host.id });
       this.#historyOfWrite.set(copy.lastWrite, history);
@@ -214,6 +217,8 @@ export class SlotData {
         this.#world.fail('data', `${text}, which are on ${this.#nodesOf(missed)}`);
       else if (slot.mayLeave && all.length === 1 && this.#wasLeftByDrain(missed))
         this.#world.fail('data', `${text}, because a drain has left the only copy`);
+      // The slot's later tasks continue with the copy that this one gets.
+      if (this.#wasUnknown(missed, task)) missed.isReleased = true;
       this.#world.journal.count('permitted starts without data');
       if (!this.#isReported(name)) this.#unreported.set(missed, text);
     }
