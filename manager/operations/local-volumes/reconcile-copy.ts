@@ -1,6 +1,11 @@
 // Makes a node match the record of a copy that is not current.
 import { ShoalError } from '../../../shared/errors.ts';
-import { CopyState, type Node, type VolumeLocation } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  CopyStart,
+  CopyState,
+  type Node,
+  type VolumeLocation,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { isWithoutData } from '../../../shared/volumes/holds-nothing.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
@@ -70,11 +75,12 @@ async function check(
   signal: AbortSignal,
 ): Promise<CopyEvent | 'in-use' | undefined> {
   const { store, copier } = deps;
-  const { volume, nodeId, state, succession } = copy;
+  const { volume, nodeId, state, start, succession } = copy;
   if (isHostPath(volume)) return await checkHostPath(deps, node, volume, signal);
   const facts = await copier.inspect(nodeId, volume, signal);
   // The backups of a copy that had data remain of interest if the node has lost it.
-  if (!facts.isPresent) return state === CopyState.LEFT ? undefined : 'holds-nothing';
+  const hadData = state === CopyState.LEFT && start === CopyStart.KEEP;
+  if (!facts.isPresent) return hadData ? undefined : 'holds-nothing';
   if (!facts.isUnwritten && !facts.isEmpty) return 'holds-data';
   // A task can still write, also while it stops.
   if (facts.runningContainers.some(({ taskId }) => taskId !== '')) return 'in-use';

@@ -248,6 +248,21 @@ test('the choice of a left copy reports the volumes that return with it', async 
   );
 });
 
+test('a volume that a lost node has never created is not left behind', async (t) => {
+  const site = await Site.open();
+  const labels = { 'shoal.place-volume': 'prefer' };
+  const [first = ''] = await site.start(serviceSpec('web', 'web:1', { labels }));
+  for (const id of ['n0', 'n1', 'n2']) if (id !== first) await site.drain(id);
+  site.world.host(first).die();
+  await site.update('web', () => serviceSpec('web', 'web:1', { labels, data: ['uploads'] }));
+  await site.world.run(500);
+  t.deepEqual(site.copies, [first]);
+  await site.activate(first === 'n0' ? 'n1' : 'n0');
+  await site.world.run(30_000);
+  await repair(site, first);
+  t.deepEqual([site.nodes.length, site.problem], [1, {}]);
+});
+
 test('two copies with the same name never move to one node', async (t) => {
   const site = await Site.open();
   await site.startWeb({ labels: {}, replicas: 2, data: ['uploads', 'other'] });

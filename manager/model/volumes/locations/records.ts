@@ -1,6 +1,6 @@
 // Writes the records of copies.
 import {
-  type CopyStart,
+  CopyStart,
   CopyState,
   type SlotBinding,
   Succession,
@@ -8,6 +8,10 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isBoundTo, isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
+import {
+  isAnonymousVolumeName,
+  isBindVolumeName,
+} from '../../../../shared/model/volume/derived-volumes.ts';
 import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
 import { createAction, removeAction, updateAction } from '../../../store/tables.ts';
 import { isDown } from '../../nodes/node-state.ts';
@@ -232,8 +236,13 @@ export class CopyDraft {
       ...(ending === 'move' && { movedTo: next.nodeName }),
     };
     const id = `former:${volume}:${nodeId}`;
-    const unused = isUnused(this.#view, previous) && { start: previous.start };
-    const fields = { id, volume, nodeId, nodeName, copyId, succession, ...unused };
+    // The start shows that no task is known to have used the copy. For a bind or an image's volume, it also implies no data.
+    const isDerived = isBindVolumeName(volume) || isAnonymousVolumeName(volume);
+    const keepsStart = isDerived
+      ? isUnused(this.#view, previous)
+      : previous.start === CopyStart.REUSE;
+    const start = keepsStart ? previous.start : CopyStart.KEEP;
+    const fields = { id, volume, nodeId, nodeName, copyId, succession, start };
     this.apply(VolumeLocation.fromPartial(fields), ending);
     const former = this.get(id);
     const isLost = isDown(this.#view.get('node', nodeId)) && !isUnwritten(this.#view, previous);

@@ -169,6 +169,8 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const { name } = spec;
   const { world } = session;
   if (spec.task?.container?.image.includes('bad')) return;
+  if (session.service(name)?.updateStatus?.message.includes('paused by request'))
+    await session.change(name, (live) => live, { serviceAction: 'resume' });
   if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
   const problemOf = (kind: string) =>
     [...world.store.all('alert')].find((one) => one.subjectName === name && one.kind === kind);

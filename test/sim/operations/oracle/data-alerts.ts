@@ -4,7 +4,7 @@ import type { Observer } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import { storageNames } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
-import { isDrained, isRebooting } from './facts.ts';
+import { isDrained, isRebooting, isUp } from './facts.ts';
 
 const PLACE = /(?:volume|host path) ([^\s,]+),? (?:which |and .*? )?(?:is|are) on (n\d+)/;
 const SEPARATE = /separate copies of (?:volume|host path) (\S+) .*?on (n\d+(?:, n\d+)+)/;
@@ -27,6 +27,8 @@ export class DataAlerts implements Observer {
   readonly #assigned = new Set<string>();
   /** When each node was last drained. */
   readonly #drainedAtMs = new Map<string, number>();
+  /** When the managers last listed each node as down. */
+  readonly #downAtMs = new Map<string, number>();
   /** When each node was last expected back with its volumes. */
   readonly #expectedAtMs = new Map<string, number>();
 
@@ -41,6 +43,8 @@ export class DataAlerts implements Observer {
     for (const { table, action, object, previous } of changes) {
       if (table === 'node' && isDrained(previous))
         this.#drainedAtMs.set(object.id, this.#world.nowMs);
+      if (table === 'node' && previous && !isUp(previous))
+        this.#downAtMs.set(object.id, this.#world.nowMs);
       if (table === 'node' && isExpectedBack(previous))
         this.#expectedAtMs.set(object.id, this.#world.nowMs);
       if (table === 'task' && object.nodeId !== '' && !previous?.nodeId)
@@ -154,7 +158,9 @@ export class DataAlerts implements Observer {
 
   #isLost({ id, isConnected, changedAtMs }: Host): boolean {
     const { store, nowMs } = this.#world;
-    return !isConnected || nowMs - changedAtMs <= RETURN_MS || !store.get('node', id);
+    // Without a quorum, the managers learn of a return only later.
+    const returnedAtMs = Math.max(changedAtMs, this.#downAtMs.get(id) ?? 0);
+    return !isConnected || nowMs - returnedAtMs <= RETURN_MS || !store.get('node', id);
   }
 }
 
