@@ -85,7 +85,8 @@ function reconcileSlot(
           bindOn(view, draft, use, { nodeId, copyId: task.id, start: CopyStart.ADOPT });
       } else if (wanted !== undefined && wanted !== own && draft.get(wanted.id)) {
         // A move needs the binding of a task that waits for it, and a task that joins another copy stops for that binding.
-        rebind(view, draft, use, wanted);
+        // The scheduler can pass over a loose copy at the same time, which would give the slot a second binding.
+        if (isAssigned || !isLoose(view, wanted)) rebind(view, draft, use, wanted);
       }
     }
   }
