@@ -15,6 +15,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import { isString, recordOf } from '../../../shared/json/shape.ts';
+import { databaseOf } from '../../../shared/model/service/database-of.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isDataPath } from '../../../shared/model/volume/classify.ts';
@@ -139,7 +140,9 @@ function storageState(
     const state = found.get(nodeId)?.[source];
     if (state !== 'present') return state === 'unknown' ? undefined : state;
     // A node reports `written` only for the volume of a bind or of an image.
-    const isUnwritten = isBindVolumeName(source) || unwrittenOn(view.get('node', nodeId), source);
+    const isUnwritten =
+      isBindVolumeName(source) ||
+      (unwrittenOn(view.get('node', nodeId), source) && !runsDatabase(view, nodeId, source));
     const staysEmpty = empty.get(nodeId)?.some(({ name, isOpen }) => name === source && !isOpen);
     return isUnwritten || staysEmpty ? 'unwritten' : 'written';
   };
@@ -151,6 +154,17 @@ function storageState(
   if (candidates.map(stateOn).includes(undefined)) return undefined;
   if (responses.includes('unwritten')) return 'unwritten';
   return !isBindVolumeName(source) && isAboutToBeWritten(view, source) ? undefined : 'missing';
+}
+
+/** Reports whether a database is running with a volume. It writes before a release has stopped it, whatever its node has reported. */
+function runsDatabase(view: ReadView, nodeId: string, volume: string): boolean {
+  return [...view.tasksOfNode(nodeId)].some(
+    ({ spec, status, localVolumes }) =>
+      (status?.state === TaskState.STARTING || status?.state === TaskState.RUNNING) &&
+      localVolumes?.uses.some(({ name }) => name === volume) &&
+      spec?.container &&
+      databaseOf(spec.container),
+  );
 }
 
 /** Reports whether a task is starting with a source. It can create the source and write to it before a release has stopped it. */

@@ -1,11 +1,13 @@
 // Finds the changes that delete or hide written data, or that take it away from its service.
 
 import { repositoryOf } from '../../docker/reference.ts';
+import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
 import { isWithin } from '../../model/volume/bind-paths.ts';
 import { isScratchTarget } from '../../model/volume/classify.ts';
 import { REPLICATED_DRIVER } from '../../model/volume/cluster-mounts.ts';
 import { isAnonymousVolumeName, isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { absolutePath } from '../compose/paths.ts';
+import { databaseOfView } from './database-kinds.ts';
 import { absentFrom, type Facts, type Transition, type Update, updatesOf } from './facts.ts';
 import type { Finding, Storage } from './findings.ts';
 import { hasSeveralCopies } from './group-copies.ts';
@@ -181,6 +183,10 @@ function addedVolumes(update: Update, facts: Facts): Finding[] {
     // The managers do not check the tasks, so they would refuse the change of an anonymous volume in the spec.
     if (isStopped && !before.mounts.some(({ target }) => target === path)) return [];
     const fields = { service: after.name, path, to };
+    // The first deployment after a scale-down to one replica names the volume. If a task has written to it, the node has kept it.
+    // A database always writes, so its node has not been able to keep the volume.
+    const isNamed = isAnonymousVolumeName(to.name) && hasComposeLifecycle(before.labels);
+    if (isNamed && anonymous.includes(path) && !databaseOfView(before)) return [];
     // The anonymous volumes of several replicas hold scratch data, which every update deletes.
     if (anonymous.includes(path) && !hasSeveralTasks(before))
       return [{ code: 'data-deleted', ...fields }];

@@ -203,6 +203,18 @@ test('replicas that share a written bind all continue with the copy that is chos
   t.deepEqual([site.nodes, site.holdersOf('media')], [[second, second], [second]]);
 });
 
+test('added replicas join a written bind that was chosen while its task restarted', async (t) => {
+  const site = await Site.open(3, true);
+  const bind = bindVolumeName('shop', './uploads');
+  const first = await site.startWeb({ labels: COMPOSE, data: [bind] });
+  await site.world.run(5_000);
+  await site.update('web', restarted);
+  await site.world.run(300);
+  await choose(site, 'use', bind, first);
+  await scale(site, 3);
+  t.deepEqual(site.nodes, [first, first, first]);
+});
+
 test('the left copy of a shared bind cannot be moved, and stays reported', async (t) => {
   const site = await Site.open(3, true);
   const bind = bindVolumeName('shop', './uploads');

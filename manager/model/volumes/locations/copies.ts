@@ -109,8 +109,13 @@ export function isUnused(view: View, copy: VolumeLocation): boolean {
 }
 
 /** Reports whether a node has reported a write to its copy of a shipped bind or of an image's volume. */
-export function isWritten(view: View, { nodeId, volume, copyId }: VolumeLocation): boolean {
-  return isWrittenOn(view.get('node', nodeId), volume, copyId);
+export function isWritten(view: View, { nodeId, volume, copyId, start }: VolumeLocation): boolean {
+  // A chosen volume gets its id only when a task starts with it.
+  return isWrittenOn(
+    view.get('node', nodeId),
+    volume,
+    start === CopyStart.ADOPT ? undefined : copyId,
+  );
 }
 
 /** Returns the current copies of a name to which a task has written. */
