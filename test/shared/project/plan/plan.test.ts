@@ -245,14 +245,6 @@ const DESTRUCTIVE: readonly Case[] = [
     declaring('/data/'),
   ],
   [
-    'a name for an unwritten VOLUME after a scale-down',
-    db([]),
-    db(['image:/data']),
-    [],
-    undefined,
-    declaring('/data/'),
-  ],
-  [
     'a rotated secret',
     web({ secrets: ['new'] }),
     web({ secrets: ['old'] }),
@@ -1027,4 +1019,12 @@ test('the plan names a variable that was unset and becomes empty', (t) => {
   const empty = { web: { environment: { MODE: '' } } };
   t.regex(textOf(unset, empty), /Update shop_web: variable MODE$/m);
   t.regex(textOf(empty, unset), /Update shop_web: variable MODE$/m);
+});
+
+test('planChanges() only updates a service whose unwritten VOLUME gets its name after a scale-down', (t) => {
+  const findings = planChanges(transitionOf(db([]), db(['image:/data'])), declaring('/data/'));
+  t.deepEqual(
+    findings.map(({ code }) => code),
+    ['service-updated'],
+  );
 });
