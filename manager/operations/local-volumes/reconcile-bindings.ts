@@ -86,7 +86,9 @@ function reconcileSlot(
       } else if (wanted !== undefined && wanted !== own && draft.get(wanted.id)) {
         // A move needs the binding of a task that waits for it, and a task that joins another copy stops for that binding.
         // The scheduler can pass over a loose copy at the same time, which would give the slot a second binding.
-        if (isAssigned || !isLoose(view, wanted)) rebind(view, draft, use, wanted);
+        // A task never stops for a loose host path, so it keeps the one that it writes to.
+        const canJoin = isAssigned && !isHostPath(data.name);
+        if (canJoin || !isLoose(view, wanted)) rebind(view, draft, use, wanted);
       }
     }
   }

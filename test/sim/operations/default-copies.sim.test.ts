@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Facts } from '../../../manager/problems/finding.ts';
 import { dataUnavailable } from '../../../manager/problems/lost-data.ts';
 import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
-import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import { NodeAvailability, type Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { bindVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
@@ -441,6 +441,22 @@ test('a replica gets the anonymous volume that its previous task first writes wh
   await site.world.run(10_000);
   t.not(site.nodes[0], first);
   t.deepEqual([holders(), site.problem], [[site.nodes[0]], {}]);
+});
+
+test('with the policy prefer, the host path of a replica on another node stays recorded', async (t) => {
+  const site = await Site.open(2);
+  const labels = { ...COMPOSE, 'shoal.place-volume': 'prefer', 'shoal.place-copies': 'one' };
+  const first = await site.startWeb({ labels, data: [PATH] });
+  await site.updateNode(first, { availability: NodeAvailability.PAUSE });
+  await scale(site, 2);
+  const recorded = site.world.store.byKey('location', 'volume', PATH).map(({ nodeId }) => nodeId);
+  t.deepEqual(
+    [site.nodes.toSorted(), recorded.sort()],
+    [
+      ['n0', 'n1'],
+      ['n0', 'n1'],
+    ],
+  );
 });
 
 test('a task with a path on a file server does not fail over to a node without one', async (t) => {
