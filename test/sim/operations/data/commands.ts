@@ -201,12 +201,13 @@ export const COMMANDS = {
     for (const { location } of await it.changeLocation('use', volume, nodeId))
       it.uploads.choose(location?.volume ?? '', nodeId);
     const { lastWrite = 0 } = world.host(nodeId).disk.volumes.get(volume) ?? {};
-    // A host path can keep the service on another node.
-    const isTied = it
-      .service(it.web)
-      ?.spec?.task?.container?.mounts.some(
-        ({ type, source }) => type === 'bind' && source !== volume,
-      );
+    // A host path, or a volume that must not move, can keep the service on another node.
+    const { labels, task } = it.service(it.web)?.spec ?? {};
+    const isFixed = (type: string) =>
+      type === 'bind' || labels?.['shoal.place-volume'] === 'require';
+    const isTied = task?.container?.mounts.some(
+      ({ type, source }) => isFixed(type) && source !== volume,
+    );
     if (world.hasFaults || isOpen(it.plan) || isTied) return;
     const isDone = () =>
       it
