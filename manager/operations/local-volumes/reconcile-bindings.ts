@@ -16,7 +16,13 @@ import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { bindOn, rebind } from '../../model/volumes/locations/assignment.ts';
 import { copyOf, isLoose, nameOf, usersOf } from '../../model/volumes/locations/bindings.ts';
-import { boundCopy, isUnwritten, isWritten } from '../../model/volumes/locations/copies.ts';
+import {
+  boundCopy,
+  isUnwritten,
+  isWritten,
+  servicesOf,
+  writtenCopies,
+} from '../../model/volumes/locations/copies.ts';
 import type { CopyDraft } from '../../model/volumes/locations/records.ts';
 import {
   dataSlotOf,
@@ -49,8 +55,20 @@ export function reconcileBindings(
   if (
     slots.size >= (slotCount(service.spec) || Number.POSITIVE_INFINITY) &&
     !tasks.some(isUndecided)
-  )
+  ) {
+    inheritWrittenBinds(view, draft, service);
     freeRemovedSlots(view, draft, service, new Set(slots.keys()));
+  }
+}
+
+/** Gives a renamed service the written copies of its binds that none of its slots has taken, so that they are reported as left. */
+function inheritWrittenBinds(view: ReadView, draft: CopyDraft, service: Service): void {
+  for (const { name } of slotData(service, taskSpecOf(service), 1)) {
+    if (!isBindVolumeName(name) || !wantsOneCopy(service)) continue;
+    for (const copy of writtenCopies(view, name))
+      if (servicesOf(view, copy).length === 0 && draft.get(copy.id))
+        draft.bind(copy, { service: nameOf(service), slot: 0 });
+  }
 }
 
 function reconcileSlot(

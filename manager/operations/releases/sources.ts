@@ -143,7 +143,8 @@ function storageState(
     const isUnwritten =
       isBindVolumeName(source) ||
       (unwrittenOn(view.get('node', nodeId), source) && !runsDatabase(view, nodeId, source));
-    const staysEmpty = empty.get(nodeId)?.some(({ name, isOpen }) => name === source && !isOpen);
+    const isEmpty = empty.get(nodeId)?.some(({ name, isOpen }) => name === source && !isOpen);
+    const staysEmpty = isEmpty && !isAboutToBeWritten(view, source);
     return isUnwritten || staysEmpty ? 'unwritten' : 'written';
   };
   const responses = [...found.keys()].map(stateOn);

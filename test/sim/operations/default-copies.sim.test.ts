@@ -215,6 +215,23 @@ test('added replicas join a written bind that was chosen while its task restarte
   t.deepEqual(site.nodes, [first, first, first]);
 });
 
+test('a single replica follows the first write of another service to a bind, with its own volume', async (t) => {
+  const site = await Site.open(3, true);
+  const bind = bindVolumeName('shop', './uploads');
+  site.world.ledger.write = () => undefined;
+  await site.startWeb({ labels: COMPOSE, replicas: 3, data: [bind] });
+  const spec = serviceSpec('worker', 'web:1', { labels: COMPOSE, data: [bind, 'own'] });
+  const [first = ''] = await site.start(spec);
+  await site.world.run(5_000);
+  const second = first === 'n0' ? 'n1' : 'n0';
+  Object.assign(site.world.host(first).disk.volumes.get('own') ?? {}, { lastWrite: 1 });
+  Object.assign(site.world.host(second).disk.volumes.get(bind) ?? {}, { lastWrite: 2 });
+  await site.world.run(30_000);
+  const holders = [...site.holdersOf(bind), ...site.holdersOf('own')];
+  t.is(new Set([...site.nodes, ...site.nodesOf('worker'), ...holders]).size, 1);
+  t.deepEqual([site.nodes.length, site.nodesOf('worker').length, holders.length], [3, 1, 2]);
+});
+
 test('the left copy of a shared bind cannot be moved, and stays reported', async (t) => {
   const site = await Site.open(3, true);
   const bind = bindVolumeName('shop', './uploads');

@@ -52,13 +52,18 @@ export function copyOf(
   if (data.sharing === 'separate') return own;
   const copies = currentCopies(view, data.name);
   if (copies.length === 0 || (own && copies.length === 1)) return own;
-  if (data.sharing === 'once-written') {
-    // An operator's choice stays until a task has started with it.
-    const isChosen = own?.start === CopyStart.ADOPT || own?.start === CopyStart.EMPTY;
-    if (own && (isChosen || own.isArriving || !isUnwritten(view, own))) return own;
+  // An operator's choice stays until a task has started with it.
+  const isChosen = own?.start === CopyStart.ADOPT || own?.start === CopyStart.EMPTY;
+  const isKept = own !== undefined && (isChosen || own.isArriving || !isUnwritten(view, own));
+  const writtenCopy = () => {
     const written = writtenCopies(view, data.name);
-    return firstCopy(view, [service], written) ?? joinedCopy(view, service, written) ?? own;
-  }
+    return firstCopy(view, [service], written) ?? joinedCopy(view, service, written);
+  };
+  if (data.sharing === 'once-written') return isKept ? own : (writtenCopy() ?? own);
+  // A service on one node also follows the first write of another service's replica to a bind.
+  const follows = own && !isKept && isBindVolumeName(data.name) && wantsOneCopy(service);
+  const followed = follows ? writtenCopy() : undefined;
+  if (followed !== undefined) return followed;
   const peers = peersOf(view, service);
   const isJoined = peers.length > 1 || sharesOneCopy(service.spec?.labels);
   if (own && !isJoined && !data.isScratch && !isUnwritten(view, own)) return own;

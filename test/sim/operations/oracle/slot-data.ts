@@ -72,6 +72,8 @@ export class SlotData {
   readonly #started = new Set<string>();
   /** The node on which a slot number last used a name, under any name of its service. */
   readonly #lastNodes = new Map<string, string>();
+  /** The ids of the tasks that have started with an anonymous volume. */
+  readonly #unnamed = new Set<string>();
   /** The starts without data that `shoal status` has not listed yet. */
   readonly #unreported = new Map<History, string>();
   /** By name. */
@@ -119,6 +121,7 @@ export class SlotData {
 
   /** Checks the start of a task that has an anonymous volume in place of the one with this name. */
   startEmpty(task: Task, name: string): void {
+    this.#unnamed.add(task.id);
     this.#start(task, name, undefined);
   }
 
@@ -251,11 +254,12 @@ export class SlotData {
 
   /**
    * Reports whether a task was assigned before the report of a first write had arrived. That excuses only the loss of a node,
-   * and the replicas of a bind, which have separate copies until then.
+   * the replicas of a bind, which have separate copies until then, and a service whose volumes have had no name so far.
    */
   #wasUnknown({ name, nodeId, createdAtMs, knownAtMs }: History, { id }: Task): boolean {
     const { isConnected, changedAtMs } = this.#world.host(nodeId);
-    const isExcused = isBindVolumeName(name) || !isConnected || changedAtMs >= createdAtMs;
+    const isExcused =
+      isBindVolumeName(name) || this.#unnamed.has(id) || !isConnected || changedAtMs >= createdAtMs;
     return isExcused && (this.#assignments.get(id)?.atMs ?? 0) <= knownAtMs + COMMIT_MS;
   }
 
