@@ -107,7 +107,7 @@ export class SlotData {
     if (!this.#started.has(`${task.id} ${name}`)) this.#start(task, name, history);
     if (isWriting || isOutdated) {
       const isFirst = history === undefined;
-      history ??= this.#newHistory(host, name);
+      history ??= this.#newHistory(host, task, name);
       // The slot has failed over before this first write of a task that is cut off.
       if (isFirst && !host.isConnected && slot.taskId !== task.id) history.isReleased = true;
       world.lineage.append(copy);
@@ -283,11 +283,12 @@ export class SlotData {
     });
   }
 
-  #newHistory({ id: nodeId, disk }: Machine, name: string): History {
+  #newHistory({ id: nodeId, disk }: Machine, task: Task, name: string): History {
     const createdAtMs = this.#world.nowMs;
     const knownAtMs = disk.isChecked(name) ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
-    // Replicas that write to a bind at once can be joined before their nodes have reported that.
-    const rivals = isBindVolumeName(name) ? this.#historiesOf(name) : [];
+    // Tasks that write their first files to a bind or to anonymous volumes at once can be joined before their nodes have reported that.
+    const rivals =
+      isBindVolumeName(name) || this.#unnamed.has(task.id) ? this.#historiesOf(name) : [];
     for (const rival of rivals) rival.isReleased = true;
     const flags = { isReleased: rivals.length > 0, isGivenUp: false };
     const history = { name, createdAtMs, lastWrite: 0, nodeId, knownAtMs, ...flags };
