@@ -11056,6 +11056,9 @@ components:
               - Source
               - Target
               - OfImage
+        KeepsWrittenVolumes:
+          description: Set if every node keeps an anonymous volume to which a task has written.
+          type: boolean
         KeptCounts:
           description: The autoscaled services that keep their present replica count, whatever count the release's spec has.
           type: array

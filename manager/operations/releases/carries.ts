@@ -102,7 +102,7 @@ export function requestedCarries(
   facts: Facts,
   { stack, allowDestructive, allowDowntime }: CarryRequest,
 ): Carried {
-  const findings = keptDataFindings(entries, facts);
+  const findings = keptDataFindings(view, entries, facts);
   const replacements = findings.filter((finding) => finding.code === 'data-carried');
   const carried = planCarries(view, entries, replacements, {
     caller,
@@ -237,7 +237,7 @@ export function reversedReplacements(view: ReadView, failed: Release): Replaceme
  * data goes back to the original of a carry. Other storage has data of its own, so that the later writes stay behind.
  */
 export function otherReturns(view: ReadView, failed: Release, entries: readonly Entry[]) {
-  const changes = keptDataFindings(entries, {})
+  const changes = keptDataFindings(view, entries, {})
     .filter((finding) => finding.code === 'data-carried' || finding.code === 'data-replaced')
     .filter(({ from }) => !failed.carries.some(({ to }) => to?.source === from.name));
   const replacements = changes

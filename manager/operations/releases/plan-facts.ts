@@ -24,6 +24,7 @@ import { placesOf } from '../../../shared/project/plan/places.ts';
 import { planChanges, storageInQuestion } from '../../../shared/project/plan/plan.ts';
 import { rotatedSecrets } from '../../../shared/project/plan/rotated-secrets.ts';
 import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
+import { supports } from '../../../shared/version-gates/support.ts';
 import { localEnd, transferDenial } from '../../api/control/permissions/transfers.ts';
 import { concealedSpec } from '../../api/control/reads/conceal.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
@@ -52,15 +53,21 @@ export function destructiveFindings(
     deniedSources: deniedAmong(view, caller, entries),
     volumeCopies: copiesOf(view, entries, storage),
     keptVolumes: keptVolumesOf(entries),
+    keepsWrittenVolumes: keepsWrittenVolumes(view),
   };
   return refusedFindings(planChanges(transitionOf(entries), facts), facts, allowsEmpty);
 }
 
 /** Returns the plan of a release with `keepData`. */
-export function keptDataFindings(entries: readonly Entry[], facts: Facts): Finding[] {
+export function keptDataFindings(
+  view: ReadView,
+  entries: readonly Entry[],
+  facts: Facts,
+): Finding[] {
   return planChanges(transitionOf(entries), {
     ...facts,
     keptVolumes: keptVolumesOf(entries),
+    keepsWrittenVolumes: keepsWrittenVolumes(view),
     keepsData: true,
   });
 }
@@ -124,8 +131,16 @@ export function factsFor(
     deniedSources: deniedAmong(view, caller, entries),
     volumeCopies: copiesOf(view, entries, storage),
     keptVolumes: keptVolumesOf(entries),
+    keepsWrittenVolumes: keepsWrittenVolumes(view),
     keptCounts: entries.flatMap((entry) => (keepsCount(entry, isRollback) ? entry.name : [])),
   };
+}
+
+/** A node without a description has never connected, so it has no tasks. */
+function keepsWrittenVolumes(view: ReadView): boolean {
+  return [...view.all('node')].every(
+    ({ description }) => description === undefined || supports(description.features, 'format-3'),
+  );
 }
 
 /** Reports whether the autoscaler's count stays in force. A rollback never sets the count of an autoscaled service. */

@@ -185,10 +185,10 @@ export function retiredReturns(
   );
   if (added.length === 0) return [];
   // The plan does not refuse other storage for a renamed service.
-  const replaced = keptDataFindings(entries, {})
+  const replaced = keptDataFindings(view, entries, {})
     .filter((one) => one.code === 'data-carried' || one.code === 'data-replaced')
     .filter((one) => one.code === 'data-replaced' || one.former === one.service);
-  const filled = (carried ? keptDataFindings(entries, carried) : []).flatMap((one) =>
+  const filled = (carried ? keptDataFindings(view, entries, carried) : []).flatMap((one) =>
     one.code === 'data-carried' ? one.to.name : [],
   );
   return added.flatMap(({ entry, copy: { source }, identity: { name } }) =>

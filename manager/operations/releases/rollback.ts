@@ -73,8 +73,8 @@ export async function planRollback(
   ]);
   const planned = await planReturn(files, actor, history[0] ?? target, { target, specs });
   checkSteps(target, planned.entries);
-  const filled = (keepData ? keptDataFindings(planned.entries, {}) : []).flatMap((finding) =>
-    finding.code === 'data-carried' ? finding.to.name : [],
+  const filled = (keepData ? keptDataFindings(store, planned.entries, {}) : []).flatMap(
+    (finding) => (finding.code === 'data-carried' ? finding.to.name : []),
   );
   const obstacles = returnRefusals(store, planned.entries, {
     found,

@@ -187,6 +187,8 @@ export type PlanFactsJson = Readonly<{
     Target: string;
     OfImage: boolean;
   }>[];
+  /** Set if every node keeps an anonymous volume to which a task has written. */
+  KeepsWrittenVolumes?: boolean;
   /** The autoscaled services that keep their present replica count, whatever count the release's spec has. */
   KeptCounts?: readonly string[];
   /** The local volumes and host paths of the services that the caller is not allowed to mount, and so cannot copy. */

@@ -186,7 +186,8 @@ function addedVolumes(update: Update, facts: Facts): Finding[] {
     // The first deployment after a scale-down to one replica names the volume. If a task has written to it, the node has kept it.
     // A database always writes, so its node has not been able to keep the volume.
     const isNamed = isAnonymousVolumeName(to.name) && hasComposeLifecycle(before.labels);
-    if (isNamed && anonymous.includes(path) && !databaseOfView(before)) return [];
+    const isKept = facts.keepsWrittenVolumes && !databaseOfView(before);
+    if (isNamed && isKept && anonymous.includes(path)) return [];
     // The anonymous volumes of several replicas hold scratch data, which every update deletes.
     if (anonymous.includes(path) && !hasSeveralTasks(before))
       return [{ code: 'data-deleted', ...fields }];

@@ -68,6 +68,8 @@ export type Facts = Readonly<{
   nextImageVolumes?: ReadonlyMap<string, readonly string[]>;
   /** The volumes that the services keep now, although their specs do not name them. */
   keptVolumes?: readonly KeptVolume[];
+  /** Whether every node keeps an anonymous volume to which a task has written. A node with version 0.7.0 deletes it. */
+  keepsWrittenVolumes?: boolean;
   /** The services whose tasks have all stopped or failed to start. They have no files to lose. */
   stopped?: readonly string[];
   /** The files that the running tasks have written since they became ready, by service. `replacedServices` lists the services. */

@@ -34,6 +34,7 @@ export function factsOfJson(
       target: Target,
       isOfImage: OfImage,
     })),
+    keepsWrittenVolumes: json.KeepsWrittenVolumes ?? false,
     earlierSpecs: json.EarlierSpecs.map(({ Spec, Release, User = '' }) => ({
       spec: viewOfJson(Spec, networks),
       ...(Release !== undefined && { changedBy: { release: Release, user: User } }),

@@ -292,6 +292,7 @@ export function factsJson({
   deniedSources,
   volumeCopies,
   keptVolumes,
+  keepsWrittenVolumes,
 }: PlanFacts): PlanFactsJson {
   return {
     Storage: storage as PlanFactsJson['Storage'],
@@ -313,6 +314,7 @@ export function factsJson({
         NodeName: nodeName,
       })),
     }),
+    ...(keepsWrittenVolumes && { KeepsWrittenVolumes: true }),
     ...(keptVolumes.length > 0 && {
       KeptVolumes: keptVolumes.map(({ service, source, target, isOfImage }) => ({
         Service: service,

@@ -155,6 +155,8 @@ export interface PlanFacts {
   volumeCopies: ServiceCopy[];
   /** The kept mounts of the services. */
   keptVolumes: KeptVolume[];
+  /** Whether every node keeps an anonymous volume to which a task has written. */
+  keepsWrittenVolumes: boolean;
 }
 
 export interface PlanFacts_StorageEntry {
@@ -1412,6 +1414,7 @@ function createBasePlanFacts(): PlanFacts {
     deniedSources: [],
     volumeCopies: [],
     keptVolumes: [],
+    keepsWrittenVolumes: false,
   };
 }
 
@@ -1443,6 +1446,9 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     }
     for (const v of message.keptVolumes) {
       KeptVolume.encode(v!, writer.uint32(162).fork()).join();
+    }
+    if (message.keepsWrittenVolumes !== false) {
+      writer.uint32(168).bool(message.keepsWrittenVolumes);
     }
     return writer;
   },
@@ -1535,6 +1541,14 @@ export const PlanFacts: MessageFns<PlanFacts> = {
             message.keptVolumes.push(KeptVolume.decode(reader, reader.uint32()));
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.keepsWrittenVolumes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1571,6 +1585,7 @@ export const PlanFacts: MessageFns<PlanFacts> = {
     message.deniedSources = object.deniedSources?.map((e) => e) || [];
     message.volumeCopies = object.volumeCopies?.map((e) => ServiceCopy.fromPartial(e)) || [];
     message.keptVolumes = object.keptVolumes?.map((e) => KeptVolume.fromPartial(e)) || [];
+    message.keepsWrittenVolumes = object.keepsWrittenVolumes ?? false;
     return message;
   },
 };

@@ -1,6 +1,7 @@
 // Tests the managers' own check of a release's plan, and the facts that they give to clients.
 import assert from 'node:assert/strict';
 import test from 'ava';
+import { factsFor } from '../../../../manager/operations/releases/plan-facts.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { CheckDeploymentRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
@@ -12,8 +13,11 @@ import {
   VERSION_OF_LABEL,
 } from '../../../../shared/labels/names.ts';
 import { bindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
+import { RETIRED_FEATURES } from '../../../../shared/version-gates/retired.ts';
+import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
+import { hosts, storeOf } from '../../safety/support.ts';
 
 const CHECKED = { allowDestructive: false };
 const ALLOWED = { allowDestructive: true };
@@ -240,4 +244,17 @@ test('a caller learns nothing about the sources of a change that it cannot make'
   await world.deploy([db('old')]);
   const facts = await factsOf(world, db('other'), { ...SOCKET_CALLER, role: 'viewer' });
   t.deepEqual(facts?.storage, { old: 'written' });
+});
+
+test('the facts promise to keep written volumes only if every node does', (t) => {
+  const keepsWith = (features: readonly string[]) => {
+    const described = (names: readonly string[]) => ({ description: { features: [...names] } });
+    const node = hosts({
+      h1: described(FEATURES),
+      h2: described(FEATURES),
+      h3: described(features),
+    });
+    return factsFor(storeOf({ node }), SOCKET_CALLER, [], new Map(), [], false).keepsWrittenVolumes;
+  };
+  t.deepEqual([keepsWith(FEATURES), keepsWith(RETIRED_FEATURES)], [true, false]);
 });

@@ -1021,10 +1021,12 @@ test('the plan names a variable that was unset and becomes empty', (t) => {
   t.regex(textOf(empty, unset), /Update shop_web: variable MODE$/m);
 });
 
-test('planChanges() only updates a service whose unwritten VOLUME gets its name after a scale-down', (t) => {
-  const findings = planChanges(transitionOf(db([]), db(['image:/data'])), declaring('/data/'));
-  t.deepEqual(
-    findings.map(({ code }) => code),
-    ['service-updated'],
-  );
+test('an unwritten VOLUME gets its name after a scale-down only if every node would have kept it', (t) => {
+  const codesWith = (keepsWrittenVolumes: boolean) =>
+    planChanges(transitionOf(db([]), db(['image:/data'])), {
+      ...declaring('/data/'),
+      keepsWrittenVolumes,
+    }).map(({ code }) => code);
+  t.deepEqual(codesWith(true), ['service-updated']);
+  t.true(codesWith(false).includes('data-deleted'));
 });
