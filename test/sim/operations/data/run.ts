@@ -1,7 +1,7 @@
 // One run of the search for lost data. It draws commands from the list of everything that changes services, tasks or volumes.
 import { isRunning } from '../../../../manager/model/services/releases.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
-import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { ServiceSpec, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isOpenPhase } from '../../../../shared/model/volume/replacement.ts';
@@ -154,21 +154,27 @@ async function settle(session: Session): Promise<void> {
     1_000,
   );
   for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
-  await world.until(
-    'the moves to end',
-    () => [...unfinishedMoves(store)].length === 0,
-    600_000,
-    1_000,
-  );
+  const haveMovesEnded = () => [...unfinishedMoves(store)].length === 0;
+  // A move waits for the other members of its availability group, which a bad version keeps from running.
+  if (hasBadVersion(world) && !(await world.reaches(haveMovesEnded, 60_000, 1_000)))
+    for (const { volume, move } of [...store.sorted('location')].filter(isRefusedMove))
+      await session.changeLocation('move', volume, move?.toNodeId ?? '', true);
+  await world.until('the moves to end', haveMovesEnded, 600_000, 1_000);
   await world.run(2_000);
   session.checkStored();
   await session.uploads.checkVisible();
 }
 
+const isBad = (spec: ServiceSpec | undefined) => spec?.task?.container?.image.includes('bad');
+const hasBadVersion = ({ store }: World) =>
+  [...store.all('service')].some(({ spec }) => isBad(spec));
+const isRefusedMove = ({ volume, move }: VolumeLocation) =>
+  !volume.startsWith('/') && move?.problem.includes('--allow-downtime');
+
 async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const { name } = spec;
   const { world } = session;
-  if (spec.task?.container?.image.includes('bad')) return;
+  if (isBad(spec)) return;
   if (session.service(name)?.updateStatus?.message.includes('paused by request'))
     await session.change(name, (live) => live, { serviceAction: 'resume' });
   if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
@@ -191,12 +197,7 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
     const named = reasons.filter((text) => remedy.includes('backup restore') || BLOCKED.test(text));
     return REMEDY.exec([remedy, ...named].join());
   };
-  const refusedMove = () =>
-    world.store
-      .byKey('location', 'service', name)
-      .find(
-        ({ volume, move }) => !volume.startsWith('/') && move?.problem.includes('--allow-downtime'),
-      );
+  const refusedMove = () => world.store.byKey('location', 'service', name).find(isRefusedMove);
   for (let choices = 0; !isComplete(); choices++) {
     await world.until(
       `${name} to run`,
