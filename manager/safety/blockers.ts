@@ -10,10 +10,11 @@ import {
 import { BLOCK_MAINTENANCE_LABEL, STACK_LABEL } from '../../shared/labels/names.ts';
 import { runsToCompletion } from '../../shared/model/jobs/jobs.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
+import { restartPolicyOf } from '../../shared/model/service/restart-policy.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
 import { disruptionOf, isDrained } from '../model/nodes/node-state.ts';
 import { dnsWait } from '../model/routes/dns.ts';
-import { isUpdating, restartPolicyOf } from '../model/services/service-policy.ts';
+import { isUpdating } from '../model/services/service-policy.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { leavesForReboot } from '../model/volumes/locations/placed.ts';
 import { isActive, setOfLocation } from '../model/volumes/locations/volume-set.ts';

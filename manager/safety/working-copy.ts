@@ -9,11 +9,11 @@ import {
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import { canOverlapWithoutRoute, lacksOrder } from '../../shared/model/http/update-order.ts';
 import { hasListened } from '../../shared/model/service/readiness.ts';
+import { restartPolicyOf } from '../../shared/model/service/restart-policy.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../model/nodes/node-state.ts';
 import { isOutwardOnly, needsInbound } from '../model/nodes/outward-only.ts';
 import { placementOf } from '../model/services/placement-labels.ts';
-import { restartPolicyOf } from '../model/services/service-policy.ts';
 import { hasLocalVolume } from '../model/volumes/local-volume.ts';
 import { setOfTask } from '../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../model/volumes/task-data.ts';

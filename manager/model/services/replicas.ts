@@ -12,12 +12,12 @@ import {
 } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { awaitsResponse } from '../../../shared/model/service/readiness.ts';
+import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted, taskStateName } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import type { ReadView } from '../../store/types.ts';
 import { declaredNeeds } from './releases.ts';
-import { restartPolicyOf } from './service-policy.ts';
 
 /** The facts of a stored task. Each is computed on access, because most decisions read only a few. */
 export class StoredTask implements TaskFacts {

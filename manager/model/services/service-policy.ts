@@ -1,34 +1,9 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { type UpdateOrder, updateOrderOf } from '../../../shared/model/http/update-order.ts';
-import {
-  finishesOnSuccess,
-  type RestartCondition,
-  restartCondition,
-} from '../../../shared/model/service/lifecycle.ts';
+import { finishesOnSuccess } from '../../../shared/model/service/lifecycle.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { isUnderAnalysis } from './canary.ts';
-
-export type RestartPolicy = Readonly<{
-  condition: RestartCondition;
-  /** The restart delay. If it is undefined, a backoff that grows with consecutive failures is used. */
-  delayMs: number | undefined;
-  /** Maximum number of restarts, or 0 for no limit. */
-  maxAttempts: number;
-  /** Only restarts within this period before a failure count as attempts. If it is 0, all restarts count. */
-  windowMs: number;
-}>;
-
-export function restartPolicyOf(task: Task): RestartPolicy {
-  const restart = task.spec?.restart;
-  const isJob = task.jobIteration !== undefined;
-  return {
-    condition: restartCondition(restart?.condition, isJob, task.serviceLabels, task.ports),
-    delayMs: restart?.delayNs === undefined ? undefined : nsToMs(restart.delayNs),
-    maxAttempts: restart?.maxAttempts ?? 0,
-    windowMs: nsToMs(restart?.windowNs ?? 0),
-  };
-}
 
 /** Reports whether a task of a Compose service without a restart policy has exited with 0 and stays stopped. */
 export function hasFinished({ status, serviceLabels, ports }: Task): boolean {

@@ -1,12 +1,13 @@
 import { adjustDeadline } from '../../../shared/clock-steps.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { awaitsResponse } from '../../../shared/model/service/readiness.ts';
+import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { stopFields } from '../../../shared/reasons/write.ts';
-import { currentPolicyOf, restartPolicyOf } from '../../model/services/service-policy.ts';
+import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { VOLUME_HOLD_MS } from '../../model/volumes/move-timeouts.ts';
 import type { StopCause } from '../../safety/causes.ts';
 import { awaitsReplacement, hasSuccessorNode, staysWithData } from '../../safety/working-copy.ts';

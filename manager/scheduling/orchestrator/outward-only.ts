@@ -1,7 +1,7 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { hasReachableNode, isUnreachable, needsInbound } from '../../model/nodes/outward-only.ts';
-import { restartPolicyOf } from '../../model/services/service-policy.ts';
 import { hasData } from '../../model/volumes/task-data.ts';
 import type { ClusterContext } from './context.ts';
 

@@ -1,8 +1,8 @@
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
+import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
-import { restartPolicyOf } from '../../model/services/service-policy.ts';
 import { isAwaitedWriter } from '../../safety/writers.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';

@@ -1,9 +1,14 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  BACKOFF_MS,
+  type RestartPolicy,
+  restartPolicyOf,
+  STABLE_MS,
+} from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { stopFields } from '../../../shared/reasons/write.ts';
 import { isDrained } from '../../model/nodes/node-state.ts';
 import { isUnderAnalysis } from '../../model/services/canary.ts';
-import { type RestartPolicy, restartPolicyOf } from '../../model/services/service-policy.ts';
 import { wasStoppedForMove } from '../../model/volumes/locations/placed.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import type { Exemption } from '../../safety/causes.ts';
@@ -18,14 +23,6 @@ import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { evictionCause } from './permit.ts';
 import { type NewTask, newTask, startDueMs, type TaskCreationContext } from './tasks.ts';
 import { localTie } from './volumes.ts';
-
-/**
- * Restart backoff for services without a configured delay. A single failure is retried almost immediately, and a crash
- * loop every 30 s.
- */
-const BACKOFF_MS = [100, 1000, 5000, 10_000, 30_000] as const;
-/** A task that ran for this long resets the backoff. */
-const STABLE_MS = 30_000;
 
 /**
  * Replaces the slot's tasks that exited or cannot stay on their node. The old task is stopped and the new one is

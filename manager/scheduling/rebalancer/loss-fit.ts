@@ -2,12 +2,12 @@
 import type { Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
+import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { displayName } from '../../model/find.ts';
 import { NodeFinder } from '../../model/nodes/node-finder.ts';
-import { restartPolicyOf } from '../../model/services/service-policy.ts';
 import { localVolumes } from '../../model/volumes/local-volume.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hypotheticalReplacement } from '../orchestrator/next-task.ts';

@@ -305,7 +305,49 @@ export interface TaskStatus {
    * Set if files of a writable bind lacked the task's version when its container was created, because of conflicts
    * that no deployment had decided.
    */
-  keptFiles?: KeptFiles | undefined;
+  keptFiles?:
+    | KeptFiles
+    | undefined;
+  /**
+   * The number of earlier runs of a task that restarts in place. A run ends when its process exits or fails to start.
+   * The state advances within a run, and begins again at READY.
+   */
+  restarts?:
+    | number
+    | undefined;
+  /**
+   * The last statuses of the task's most recent runs. Only a node's report has this field. The store turns each new one
+   * into a task with `exit_of`.
+   */
+  exits?:
+    | TaskExits
+    | undefined;
+  /** When the run's process was started, by its node's clock. Set only in `exits`. */
+  startedAtMs?:
+    | number
+    | undefined;
+  /**
+   * Whether the container has data outside its mounts, which a new task would lack. The node checks that only when a
+   * task keeps failing, and when its host shuts down.
+   */
+  hasFiles?:
+    | boolean
+    | undefined;
+  /** Set in a terminal status if the node has used up the restart policy's attempts. */
+  isExhausted?: boolean | undefined;
+}
+
+export interface TaskExits {
+  /** Oldest first. Each has a terminal state. */
+  statuses: TaskStatus[];
+}
+
+/** Asks a node to stop a task's process and to start it again in the same container. */
+export interface RestartRequest {
+  /** The request is fulfilled once the task's status has at least this number of restarts. */
+  restarts: number;
+  /** While this is set, the task stays stopped, unless its node has rebooted and finds no leader. */
+  isHeld: boolean;
 }
 
 /** The code of a text in another field. Read it only through shared/reasons, which lists the codes. */
@@ -402,6 +444,15 @@ export interface Task {
    */
   mustRespond?:
     | boolean
+    | undefined;
+  /** Set if the node applies the restart policy, by starting the same container again. Version 0.7.0 ignores it. */
+  restartsInPlace?: boolean | undefined;
+  restartRequest?:
+    | RestartRequest
+    | undefined;
+  /** Set if this task only records an earlier run of the task with this id. It has no container of its own. */
+  exitOf?:
+    | string
     | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
@@ -947,7 +998,11 @@ export interface Service {
     | ScopedHosts
     | undefined;
   /** Absent until a task has written to an anonymous volume, or to a `VOLUME` of its image that `spec` does not mount. */
-  keptMounts?: KeptMounts | undefined;
+  keptMounts?:
+    | KeptMounts
+    | undefined;
+  /** The update to this `spec_version` restarts tasks in their containers, if they lack only its `force_update`. */
+  restartSpecVersion?: number | undefined;
 }
 
 /**
@@ -3280,6 +3335,11 @@ function createBaseTaskStatus(): TaskStatus {
     reason: undefined,
     readyAtMs: undefined,
     keptFiles: undefined,
+    restarts: undefined,
+    exits: undefined,
+    startedAtMs: undefined,
+    hasFiles: undefined,
+    isExhausted: undefined,
   };
 }
 
@@ -3335,6 +3395,21 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.keptFiles !== undefined) {
       KeptFiles.encode(message.keptFiles, writer.uint32(250).fork()).join();
+    }
+    if (message.restarts !== undefined) {
+      writer.uint32(256).int64(message.restarts);
+    }
+    if (message.exits !== undefined) {
+      TaskExits.encode(message.exits, writer.uint32(266).fork()).join();
+    }
+    if (message.startedAtMs !== undefined) {
+      writer.uint32(272).int64(message.startedAtMs);
+    }
+    if (message.hasFiles !== undefined) {
+      writer.uint32(280).bool(message.hasFiles);
+    }
+    if (message.isExhausted !== undefined) {
+      writer.uint32(288).bool(message.isExhausted);
     }
     return writer;
   },
@@ -3488,6 +3563,46 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.keptFiles = KeptFiles.decode(reader, reader.uint32());
             continue;
           }
+          case 32: {
+            if (tag !== 256) {
+              break;
+            }
+
+            message.restarts = longToNumber(reader.int64());
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.exits = TaskExits.decode(reader, reader.uint32());
+            continue;
+          }
+          case 34: {
+            if (tag !== 272) {
+              break;
+            }
+
+            message.startedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 35: {
+            if (tag !== 280) {
+              break;
+            }
+
+            message.hasFiles = reader.bool();
+            continue;
+          }
+          case 36: {
+            if (tag !== 288) {
+              break;
+            }
+
+            message.isExhausted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3536,6 +3651,135 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.keptFiles = (object.keptFiles !== undefined && object.keptFiles !== null)
       ? KeptFiles.fromPartial(object.keptFiles)
       : undefined;
+    message.restarts = object.restarts ?? undefined;
+    message.exits = (object.exits !== undefined && object.exits !== null)
+      ? TaskExits.fromPartial(object.exits)
+      : undefined;
+    message.startedAtMs = object.startedAtMs ?? undefined;
+    message.hasFiles = object.hasFiles ?? undefined;
+    message.isExhausted = object.isExhausted ?? undefined;
+    return message;
+  },
+};
+
+function createBaseTaskExits(): TaskExits {
+  return { statuses: [] };
+}
+
+export const TaskExits: MessageFns<TaskExits> = {
+  encode(message: TaskExits, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.statuses) {
+      TaskStatus.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskExits {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskExits();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.statuses.push(TaskStatus.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TaskExits>): TaskExits {
+    return TaskExits.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskExits>): TaskExits {
+    const message = createBaseTaskExits();
+    message.statuses = object.statuses?.map((e) => TaskStatus.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseRestartRequest(): RestartRequest {
+  return { restarts: 0, isHeld: false };
+}
+
+export const RestartRequest: MessageFns<RestartRequest> = {
+  encode(message: RestartRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.restarts !== 0) {
+      writer.uint32(8).int64(message.restarts);
+    }
+    if (message.isHeld !== false) {
+      writer.uint32(16).bool(message.isHeld);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestartRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestartRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.restarts = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isHeld = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RestartRequest>): RestartRequest {
+    return RestartRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RestartRequest>): RestartRequest {
+    const message = createBaseRestartRequest();
+    message.restarts = object.restarts ?? 0;
+    message.isHeld = object.isHeld ?? false;
     return message;
   },
 };
@@ -3886,6 +4130,9 @@ function createBaseTask(): Task {
     fallbackFor: undefined,
     predecessor: undefined,
     mustRespond: undefined,
+    restartsInPlace: undefined,
+    restartRequest: undefined,
+    exitOf: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -3964,6 +4211,15 @@ export const Task: MessageFns<Task> = {
     }
     if (message.mustRespond !== undefined) {
       writer.uint32(184).bool(message.mustRespond);
+    }
+    if (message.restartsInPlace !== undefined) {
+      writer.uint32(192).bool(message.restartsInPlace);
+    }
+    if (message.restartRequest !== undefined) {
+      RestartRequest.encode(message.restartRequest, writer.uint32(202).fork()).join();
+    }
+    if (message.exitOf !== undefined) {
+      writer.uint32(210).string(message.exitOf);
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -4182,6 +4438,30 @@ export const Task: MessageFns<Task> = {
             message.mustRespond = reader.bool();
             continue;
           }
+          case 24: {
+            if (tag !== 192) {
+              break;
+            }
+
+            message.restartsInPlace = reader.bool();
+            continue;
+          }
+          case 25: {
+            if (tag !== 202) {
+              break;
+            }
+
+            message.restartRequest = RestartRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 26: {
+            if (tag !== 210) {
+              break;
+            }
+
+            message.exitOf = reader.string();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -4255,6 +4535,11 @@ export const Task: MessageFns<Task> = {
       ? Listeners.fromPartial(object.predecessor)
       : undefined;
     message.mustRespond = object.mustRespond ?? undefined;
+    message.restartsInPlace = object.restartsInPlace ?? undefined;
+    message.restartRequest = (object.restartRequest !== undefined && object.restartRequest !== null)
+      ? RestartRequest.fromPartial(object.restartRequest)
+      : undefined;
+    message.exitOf = object.exitOf ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;
@@ -9317,6 +9602,7 @@ function createBaseService(): Service {
     warnings: undefined,
     scopedHosts: undefined,
     keptMounts: undefined,
+    restartSpecVersion: undefined,
   };
 }
 
@@ -9399,6 +9685,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.keptMounts !== undefined) {
       KeptMounts.encode(message.keptMounts, writer.uint32(498).fork()).join();
+    }
+    if (message.restartSpecVersion !== undefined) {
+      writer.uint32(504).int64(message.restartSpecVersion);
     }
     return writer;
   },
@@ -9624,6 +9913,14 @@ export const Service: MessageFns<Service> = {
             message.keptMounts = KeptMounts.decode(reader, reader.uint32());
             continue;
           }
+          case 63: {
+            if (tag !== 504) {
+              break;
+            }
+
+            message.restartSpecVersion = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9695,6 +9992,7 @@ export const Service: MessageFns<Service> = {
     message.keptMounts = (object.keptMounts !== undefined && object.keptMounts !== null)
       ? KeptMounts.fromPartial(object.keptMounts)
       : undefined;
+    message.restartSpecVersion = object.restartSpecVersion ?? undefined;
     return message;
   },
 };

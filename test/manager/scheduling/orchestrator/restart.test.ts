@@ -1,5 +1,4 @@
 import test from 'ava';
-import { restartPolicyOf } from '../../../../manager/model/services/service-policy.ts';
 import { Slot } from '../../../../manager/scheduling/orchestrator/draft.ts';
 import {
   restartDelayMs,
@@ -7,6 +6,7 @@ import {
 } from '../../../../manager/scheduling/orchestrator/restart.ts';
 import type { RestartPolicy, Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { TaskState as State } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { restartPolicyOf } from '../../../../shared/model/service/restart-policy.ts';
 import { serviceFixture, taskOf, taskSpecFixture } from '../../../support/objects.ts';
 
 const SECOND = 1_000_000_000;
