@@ -30,6 +30,15 @@ export type RunnerDeps = TaskContainerDeps &
     formerWriters?(task: Task): readonly Promise<void>[];
     /** Returns a promise for each task that has to release a port before the task can publish it. */
     formerListeners?(task: Task): readonly Promise<void>[];
+    /**
+     * Resolves when a task whose container last ran before the host's boot is allowed to start. `note` receives the reason
+     * for the wait. Rejects if `signal` aborts.
+     */
+    untilAdmitted?(
+      task: () => Task,
+      note: (why: Reason) => void,
+      signal: AbortSignal,
+    ): Promise<void>;
   }>;
 
 const DONE: Result = { kind: 'done' };
