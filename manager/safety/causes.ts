@@ -11,6 +11,7 @@ import { isOpen, stopsAllTasks } from '../../shared/maintenance/plan.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
 import { isPreStart } from '../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
+import { isBetweenRuns } from '../../shared/model/service/restart-policy.ts';
 import { isOnNode, isWanted } from '../../shared/model/service/task-state.ts';
 import { isDown, isDrained, meets } from '../model/nodes/node-state.ts';
 import { otherMembersOf } from '../model/services/availability-group.ts';
@@ -154,8 +155,8 @@ type ExemptionRule = Readonly<{
 
 /** The stops that the budget does not delay, each with its reason. */
 export const EXEMPTIONS: Readonly<Record<Exemption, ExemptionRule>> = {
-  /** The task has terminated, so the stop interrupts nothing. */
-  exited: { applies: (_, task) => !isOnNode(task) },
+  /** The task has terminated or waits for its restart, so the stop interrupts nothing. */
+  exited: { applies: (_, task) => !isOnNode(task) || isBetweenRuns(task) },
   /** The task's process has not started. */
   'not-started': { applies: (_, task) => stateOf(task) < TaskState.STARTING },
   /** The slot keeps another task that has advanced as far. A write with an unknown outcome can create both. */

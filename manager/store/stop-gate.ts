@@ -4,11 +4,12 @@ import { ShoalError } from '../../shared/errors.ts';
 import { type Task, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../shared/gen/shoal/v1/store.ts';
 import { isAttachment } from '../../shared/model/network/attachment.ts';
+import { awaitsRestart } from '../../shared/model/service/restart-policy.ts';
 import { isOnNode, isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import type { ReadView } from './types.ts';
 
-/** The effect of an action that stops or deletes a task. */
-export type TaskStop = Readonly<{ kind: 'stop' | 'delete'; taskId: string }>;
+/** The effect of an action that stops, restarts or deletes a task. */
+export type TaskStop = Readonly<{ kind: 'stop' | 'restart' | 'delete'; taskId: string }>;
 
 /** The approved actions, each with the actions that record its permit. A copy of an action is not approved. */
 const APPROVED = new WeakMap<StoreAction, readonly StoreAction[]>();
@@ -30,8 +31,10 @@ export function stopOf({ action }: StoreAction): TaskStop | undefined {
     return isWanted(desiredState) ? undefined : { kind: 'stop', taskId };
   }
   const object = action?.$case === 'update' ? action.value.kind : undefined;
-  if (object?.$case !== 'task' || isWanted(object.value.desiredState)) return undefined;
-  return { kind: 'stop', taskId: object.value.id };
+  if (object?.$case !== 'task') return undefined;
+  const { id: taskId, desiredState } = object.value;
+  if (!isWanted(desiredState)) return { kind: 'stop', taskId };
+  return awaitsRestart(object.value) ? { kind: 'restart', taskId } : undefined;
 }
 
 /** Throws ShoalError `internal` if the transaction stops or deletes a task without the approval that this requires. */
@@ -41,6 +44,7 @@ export function checkStops(view: Pick<ReadView, 'get'>, actions: readonly StoreA
     const stop = stopOf(action);
     const task = stop && view.get('task', stop.taskId);
     if (stop === undefined || task === undefined || !needsApproval(action, task)) continue;
+    if (stop.kind === 'restart' && !isNewRequest(action, task)) continue;
     const record = APPROVED.get(action);
     if (record === undefined) throw rejection(stop, 'the write has no permit and no exemption');
     if (record.length === 0) continue;
@@ -57,6 +61,12 @@ function needsApproval({ action }: StoreAction, task: Task): boolean {
   // A deletion without a version also succeeds if the scheduler assigns the task first. One with an old version fails.
   const { version } = action.value;
   return version === 0 || (version === task.meta?.version && isOnNode(task));
+}
+
+/** An update of an outdated version is no request, because the store rejects it as a conflict. */
+function isNewRequest({ action }: StoreAction, stored: Task): boolean {
+  const object = action?.$case === 'update' ? action.value.kind : undefined;
+  return object?.value.meta?.version === stored.meta?.version && !awaitsRestart(stored);
 }
 
 /** Identifies the object whose version an action checks, if it checks one. */

@@ -86,7 +86,7 @@ export function expectAction(table: TableName, { id, meta }: AnyObject): StoreAc
   return { action: { $case: 'expect', value: { kind: table, id, version: meta?.version ?? 0 } } };
 }
 
-/** Updates a task's status. It never conflicts, because a status that does not advance the task is ignored. */
+/** Updates a task's status. It never conflicts, because a status that does not advance the task is ignored. See `task-runs.ts`. */
 export function taskStatusAction(
   taskId: string,
   status: NonNullable<TaskStatusChange['status']>,

@@ -1,6 +1,7 @@
 import type { Task, TaskStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../shared/model/equal.ts';
-import { taskStateName } from '../../shared/model/service/task-state.ts';
+import { restartsOf } from '../../shared/model/service/restart-policy.ts';
+import { isTerminal, taskStateName } from '../../shared/model/service/task-state.ts';
 
 /**
  * Checks the task lifecycle rules that every replica enforces. The observed and desired states only advance, and a task
@@ -22,12 +23,15 @@ export function forbiddenTaskChange(from: Task, to: Task): string | undefined {
 }
 
 /**
- * Reports whether a status report should replace the stored status. It must have a later state, or the same state with
- * different content (health, ports) and a timestamp that is not older. Other reports are expected and ignored, because
+ * Reports whether a status report should replace the stored status. It must have a later run or state, or the same state with
+ * different content (health, ports) and a timestamp that is not older. A task that has ended gets no further run. Other reports are expected and ignored, because
  * agents resend until acknowledged and two managers can forward reports out of order.
  */
 export function statusMovesForward(stored: TaskStatus | undefined, reported: TaskStatus): boolean {
-  if (stored === undefined || reported.state > stored.state) return true;
+  if (stored === undefined) return true;
+  const runs = restartsOf(reported) - restartsOf(stored);
+  if (runs !== 0) return runs > 0 && !isTerminal(stored.state);
+  if (reported.state > stored.state) return true;
   if (reported.state < stored.state || reported.atMs < stored.atMs) return false;
   return !sameValue({ ...stored, atMs: 0 }, { ...reported, atMs: 0 });
 }

@@ -16,7 +16,8 @@ import { taskSpecOf } from '../../shared/model/volume/kept-mounts.ts';
 import { FEATURES } from '../../shared/version-gates/table.ts';
 import { withRecord } from './scale-log.ts';
 import { type AnyObject, isTableName, uniqueName } from './tables.ts';
-import { forbiddenTaskChange, statusMovesForward } from './task-rules.ts';
+import { forbiddenTaskChange } from './task-rules.ts';
+import { tasksAfterStatus } from './task-runs.ts';
 import type { Change, TableName, Tables } from './types.ts';
 
 /** The state that a transaction is validated against. */
@@ -98,9 +99,9 @@ class Draft {
       case 'taskStatus': {
         const { taskId, status } = action.value;
         const task = this.#get('task', taskId);
-        if (task && status && statusMovesForward(task.status, status)) {
-          this.#put('task', { ...task, status, meta: this.#metaAfter(task) });
-        }
+        const commit = { index: this.#index, atMs: this.#atMs };
+        if (task && status)
+          for (const one of tasksAfterStatus(task, status, commit)) this.#put('task', one);
         return undefined;
       }
       case 'taskDesiredState': {

@@ -125,6 +125,7 @@ export const FIELDS = {
   'volume-lost': {},
   'group-elsewhere': { node: 'string' },
   'node-rebooting': {},
+  'keeps-failing': {},
   'node-outward-only': {},
   'node-down': { node: 'string', mayHaveRun: 'boolean' },
   /** `message` is from the task's last status. */

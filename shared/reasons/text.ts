@@ -135,6 +135,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'volume-lost': () => 'its node has lost a cluster volume',
   'group-elsewhere': ({ node }) => `its group runs on ${node}`,
   'node-rebooting': () => 'its node reboots',
+  'keeps-failing': () => 'it keeps failing on its node, so another node is tried',
   'node-outward-only': () => 'its node can only connect outward',
   'node-down': ({ node, mayHaveRun }) =>
     `its node ${node} is down${mayHaveRun ? ', so its result is unknown' : ''}`,

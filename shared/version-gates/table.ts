@@ -58,6 +58,16 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'restart-in-place': {
+    title: 'a restart that keeps the container',
+    usage:
+      'Automatic. Until all nodes support the feature, `shoal restart` creates new containers.',
+    since: '0.8.0',
+    // An older node would ignore the request to restart a task.
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

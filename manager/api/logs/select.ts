@@ -25,11 +25,12 @@ export function resolveSelector(view: ReadView, selector: LogSelector | undefine
 
 /**
  * Reports whether an assigned task matches. Terminated tasks match too, because their logs are often the ones needed.
- * A one-off task has no log.
+ * A one-off task has no log. The lines of an earlier run are part of the log of the task that has restarted.
  */
 export function matches(selector: LogSelector, task: Task): boolean {
   if (task.nodeId === '' || isOneOff(task)) return false;
-  return selector.serviceIds.includes(task.serviceId) || selector.taskIds.includes(task.id);
+  if (selector.taskIds.includes(task.id)) return true;
+  return task.exitOf === undefined && selector.serviceIds.includes(task.serviceId);
 }
 
 /** Returns the ids of the matching tasks that pass `isWanted`, by node. */

@@ -10,6 +10,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/logs.ts';
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import type { ReadView } from '../../store/types.ts';
 import { delayedBy } from './positions.ts';
 import { matches, tasksByNode } from './select.ts';
@@ -192,7 +193,7 @@ export class LocalSubscription {
   }
 }
 
-/** Reports whether the task is running or has terminated, so that its node has a log to read. */
+/** Reports whether the task is running or has run, so that its node has a log to read. */
 function hasStarted(task: Task): boolean {
-  return (task.status?.state ?? TaskState.NEW) >= TaskState.RUNNING;
+  return (task.status?.state ?? TaskState.NEW) >= TaskState.RUNNING || restartsOf(task.status) > 0;
 }

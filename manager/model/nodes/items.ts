@@ -28,6 +28,7 @@ import { MESH_OVERHEAD_BYTES, meshAddress } from '../../../shared/model/network/
 import { hasHostAddress } from '../../../shared/model/network/port-address.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { allowedServices } from '../services/allow-from.ts';
@@ -108,7 +109,8 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   const { address, address6 } = byFamily(attachment?.addresses ?? []);
   if (address === '') return undefined;
   const isRunning = stateOf(task) === TaskState.RUNNING;
-  const isReplica = isWanted(task.desiredState) && onlineNode && !isPreStart(task);
+  const isStopping = !isWanted(task.desiredState) || awaitsRestart(task);
+  const isReplica = !isStopping && onlineNode && !isPreStart(task);
   const canServe = isRunning && isReplica;
   // A health check can need a quorum of a group, or another Compose service that initializes the task. Those must find
   // the task before the check passes.

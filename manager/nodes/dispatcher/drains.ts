@@ -1,4 +1,5 @@
 import { type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { endpointOf, takesTraffic } from '../../model/nodes/items.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
@@ -52,7 +53,10 @@ export class Drains {
     const started: Drain[] = [];
     for (const change of batch.changes) {
       if (change.table !== 'task' || change.previous === undefined) continue;
-      if (change.action === 'remove' || isTerminal(change.object.status?.state ?? 0)) {
+      const { status } = change.object;
+      const hasExited =
+        isTerminal(status?.state ?? 0) || restartsOf(status) > restartsOf(change.previous.status);
+      if (change.action === 'remove' || hasExited) {
         this.#open.delete(change.object.id);
         continue;
       }

@@ -2,6 +2,7 @@ import { backoffMs } from '../../../shared/async/backoff.ts';
 import { type Clock, sleep, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { TaskStatusReport } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { TaskStatusBatch } from '../../../shared/gen/shoal/v1/peer.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -10,6 +11,7 @@ import type { Reason } from '../../../shared/reasons/codes.ts';
 import { encodeReason } from '../../../shared/reasons/encoding.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { MAX_EXITS } from '../../store/task-runs.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 import { hasStoredWrites } from './stored-description.ts';
@@ -67,8 +69,8 @@ export class StatusRelay {
     const sinceMs = this.#deps.clock.monotonicMs();
     const pending = this.#pending.get(session) ?? { sequence: 0, changes: new Map(), sinceMs };
     pending.sequence = Math.max(pending.sequence, report.sequence);
-    for (const change of report.changes) {
-      if (change.status !== undefined) pending.changes.set(change.taskId, truncated(change));
+    for (const { taskId, status } of report.changes) {
+      if (status !== undefined) pending.changes.set(taskId, { taskId, status: truncated(status) });
     }
     if (pending.changes.size > SESSION_MAX_CHANGES) {
       this.#pending.delete(session);
@@ -191,14 +193,20 @@ export class StatusRelay {
   }
 }
 
-function truncated(change: TaskStatusChange): TaskStatusChange {
-  const { taskId, status } = change;
-  if (status === undefined) return change;
+function truncated(status: TaskStatus): TaskStatus {
+  if (status.exits === undefined) return withShortTexts(status);
+  const statuses = status.exits.statuses
+    .slice(-MAX_EXITS)
+    .map((exit) => withShortTexts({ ...exit, exits: undefined }));
+  return { ...withShortTexts(status), exits: { statuses } };
+}
+
+function withShortTexts(status: TaskStatus): TaskStatus {
   const { message, err, reason } = status;
   const reasonLength = reason
     ? reason.code.length + reason.fields.length + reason.textHash.length
     : 0;
-  if (Math.max(message.length, err.length, reasonLength) <= TEXT_MAX_CHARACTERS) return change;
+  if (Math.max(message.length, err.length, reasonLength) <= TEXT_MAX_CHARACTERS) return status;
   const clip = (text: string) => text.slice(0, TEXT_MAX_CHARACTERS);
   // The fields of the code contain the same long text, so they are shortened too.
   const known = taskReason(status);
@@ -207,7 +215,7 @@ function truncated(change: TaskStatusChange): TaskStatusChange {
   const code = [TEXT_MAX_CHARACTERS, TEXT_MAX_CHARACTERS / 8]
     .map((length) => known && encodeReason(clipReason(known, length), texts.err || texts.message))
     .find((one) => one !== undefined && one.fields.length <= 2 * TEXT_MAX_CHARACTERS);
-  return { taskId, status: { ...status, ...texts, reason: code } };
+  return { ...status, ...texts, reason: code };
 }
 
 function clipReason(reason: Reason, length: number): Reason {

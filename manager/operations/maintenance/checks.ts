@@ -8,6 +8,7 @@ import {
 import { type PlanKind, recordIn } from '../../../shared/maintenance/plan.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { reasonText } from '../../../shared/reasons/text.ts';
 import { isTrusted } from '../../../shared/replication/record.ts';
@@ -16,6 +17,7 @@ import type { Presence } from '../../model/loop/presence.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { dnsWait } from '../../model/routes/dns.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { isRestartHeld } from '../../model/services/restart-request.ts';
 import { tyingCopies } from '../../model/volumes/locations/volume-set.ts';
 import { isReplicatedService, rebootEffect } from '../../model/volumes/reboot.ts';
 import type { MemberStatus } from '../../raft/client/consensus.ts';
@@ -49,7 +51,7 @@ export type Checks = Readonly<{
   immovable(node: Node): string[];
   /** Checks that visitors no longer get the node's address from DNS. */
   unwithdrawn(node: Node): string | undefined;
-  /** Checks that no task is left on the node, and that it has released its cluster volumes. */
+  /** Checks that no task runs on the node, and that it has released its cluster volumes. */
   unstopped(node: Node): string | undefined;
   /** Checks that the node's manager and its copies of replicated volumes have caught up. */
   unrecovered(node: Node): string | undefined;
@@ -122,7 +124,7 @@ export function checksOf(
     },
     unwithdrawn: (node) => dnsWait(view, node),
     unstopped(node) {
-      const [task] = tasksOn(node);
+      const task = tasksOn(node).find((one) => !isRestartHeld(one) || awaitsRestart(one));
       if (task !== undefined) return waitingFor(task, 'stop');
       const [claim] = view.byKey('claim', 'node', node.id);
       const name = claim && view.get('volume', claim.volumeId)?.spec?.name;

@@ -2,11 +2,13 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isOnNode, isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { messageFields } from '../../../shared/reasons/write.ts';
 import type { Unit } from '../../model/loop/loop.ts';
+import { withRestartRequest } from '../../model/services/restart-request.ts';
 import { isConverting } from '../../model/volumes/replacements.ts';
 import type { StopBudget } from '../../safety/availability.ts';
 import type { Exemption, StopFacts } from '../../safety/causes.ts';
@@ -71,8 +73,9 @@ export function stateOf(task: Task): TaskState {
   return task.status?.state ?? TaskState.NEW;
 }
 
+/** Reports whether a task has a process that is not about to be restarted. */
 export function isRunning(entry: Entry): boolean {
-  return observed(entry) === TaskState.RUNNING;
+  return observed(entry) === TaskState.RUNNING && !awaitsRestart(entry.task);
 }
 
 /** Reports whether a task is running and has passed its readiness check. */
@@ -199,6 +202,12 @@ export class ServiceDraft {
     }
   }
 
+  /** Asks the node to restart a task in its container. That needs the same cause as a stop. With `isHeld`, the task stays stopped. */
+  restart(entry: Entry, cause: StopApproval | Exemption, isHeld = false): void {
+    entry.approval = typeof cause === 'string' ? this.#claim(cause, [entry.task]) : cause;
+    entry.task = withRestartRequest(entry.task, isHeld);
+  }
+
   /** Marks a task as ORPHANED because its node will never report on it again. */
   orphan(entry: Entry, nowMs: number, cause: Reason): void {
     const { status } = entry.task;
@@ -266,11 +275,13 @@ function changesOf({ task, stored, removed }: Entry): StoreAction[] {
   if (stored === undefined) return removed ? [] : [createAction('task', task)];
   // Include the version, because the scheduler may be assigning the task concurrently.
   if (removed) return [removeAction('task', task.id, stored.meta?.version ?? 0)];
-  // Only a full update can set the stop reason, the labels or the ports.
+  // Only a full update can set these fields.
   if (
     task.stopReason !== stored.stopReason ||
     task.serviceLabels !== stored.serviceLabels ||
-    task.ports !== stored.ports
+    task.ports !== stored.ports ||
+    task.restartsInPlace !== stored.restartsInPlace ||
+    task.restartRequest !== stored.restartRequest
   )
     return [updateAction('task', task)];
   const actions: StoreAction[] = [];

@@ -7,6 +7,7 @@ import {
 import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { isDown, isDrained, meets } from '../../model/nodes/node-state.ts';
+import { isRestartHeld } from '../../model/services/restart-request.ts';
 import { losesVolume } from '../../model/volumes/claims.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
@@ -28,8 +29,8 @@ export function evictionReasonOf(
   if (losesVolume(context.cluster.storage, task)) return 'volume';
   const restarts = rebootEffect(node, service, task) === 'restart';
   if (restarts) {
-    // The replacement waits for the node, even if the node is marked as down.
-    if (!isOnNode(task))
+    // The stopped task or its replacement waits for the node, even if the node is marked as down.
+    if (!isOnNode(task) || (isRestartHeld(task) && stopsAllTasks(node)))
       return localTie(context.cluster, service, task)?.kind === 'leave' ? 'volume' : undefined;
     if (stopsAllTasks(node)) return 'reboot';
   }

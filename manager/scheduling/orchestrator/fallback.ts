@@ -2,8 +2,9 @@
 // the task would restart it when the node returns. A pending fallback task shows what the slot waits for.
 import { adjustDeadline } from '../../../shared/clock-steps.ts';
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
-import { setOfTask } from '../../model/volumes/locations/volume-set.ts';
+import { hasStarted, setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { isReplicatedService } from '../../model/volumes/reboot.ts';
 import { lossReason } from '../../safety/home.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
@@ -33,7 +34,7 @@ export function isKept(
   const { task } = entry;
   const { locations: view } = cluster;
   if (view === undefined || !isReplicatedService(service) || isExclusive(task)) return false;
-  if (observed(entry) < TaskState.STARTING) return false;
+  if (!hasStarted(task)) return false;
   if (slot.wanted.length > 1 && fallbackOf(slot)?.kept !== entry) return false;
   const set = setOfTask(view, service, task);
   if (set === undefined || lossReason(view, set) === undefined) return false;
@@ -50,7 +51,8 @@ export function awaitingLostNodes(
   const isOnLostNode = (task: Task) => task.nodeId !== '' && isDown(nodeOf(context, task));
   const waiting = slots
     .flatMap(({ wanted }) => wanted)
-    .filter((entry) => observed(entry) < TaskState.RUNNING && !isDirty(context, entry.task))
+    .filter((entry) => observed(entry) < TaskState.RUNNING || awaitsRestart(entry.task))
+    .filter(({ task }) => !isDirty(context, task))
     .map(({ task }) => task);
   const tied = waiting.filter((task) => {
     if (task.nodeId !== '') return isOnLostNode(task);

@@ -10,6 +10,7 @@ import { DirtyCheck } from './dirty.ts';
 import { ServiceDraft } from './draft.ts';
 import { recordMayFinish } from './finish.ts';
 import { finishSlot, requireResponse } from './handover.ts';
+import { recordRestartMode } from './in-place.ts';
 import { stepJob } from './jobs.ts';
 import { killOf, recordKills } from './kills.ts';
 import { explainMoves, forgetVolumeMove, moveTasks } from './move.ts';
@@ -72,6 +73,7 @@ export function reconcileService(
   } else {
     stepJob(draft, service, context);
   }
+  if (service !== undefined) recordRestartMode(draft, service, cluster.view);
   stepPreStart(draft, context);
   superviseOneOffs(draft, context);
   reapSlot(draft, draft.steps, context, false);
@@ -119,6 +121,7 @@ export function slotReconciler(
       if (!isIndependent(service, slot, context)) return undefined;
       startPrepared(draft, slot, context);
     }
+    recordRestartMode(draft, service, cluster.view);
     reapSlot(draft, slot, context, false);
     if (slot.entries.some((entry) => killOf(service, entry))) return undefined;
     return { units: draft.units(), wakeAtMs: draft.wakeAtMs };

@@ -1,6 +1,8 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
 import {
   BACKOFF_MS,
+  isBetweenRuns,
   type RestartPolicy,
   restartPolicyOf,
   STABLE_MS,
@@ -18,6 +20,7 @@ import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
 import { type EvictionReason, evictionReasonOf } from './eviction-reason.ts';
 import { fallbackOf, isKept, removeFallback } from './fallback.ts';
+import { canBeHeld, failureMoveOf, releaseHold, shutdownWaitUntilMs } from './in-place.ts';
 import { awaitsHandover } from './order.ts';
 import { awaitedUntilMs, isExclusive, mayStillRun } from './partition.ts';
 import { evictionCause } from './permit.ts';
@@ -36,6 +39,7 @@ export function superviseSlot(
   context: ServiceContext,
 ): void {
   for (const entry of slot.wanted) {
+    if (!stopsAllTasks(nodeOf(context, entry.task))) releaseHold(entry);
     const evictionReason = context.leaving(entry.task)
       ? undefined
       : evictionReasonOf(context, service, entry.task);
@@ -45,6 +49,8 @@ export function superviseSlot(
       restartExited(draft, service, slot, entry, context);
     } else if (evictionReason !== undefined) {
       moveAway(draft, service, slot, entry, evictionReason, context);
+    } else if (isBetweenRuns(entry.task) && fallbackOf(slot)?.kept !== entry) {
+      reviewRestart(draft, service, slot, entry, context);
     }
   }
   removeFallback(draft, slot, context);
@@ -107,6 +113,28 @@ function restartExited(
   replace(draft, service, slot, entry, delayMs > 0 ? nowMs + delayMs : 0, context);
 }
 
+/** Ends a task that its node would restart, if the slot no longer needs it or another node may suit it better. */
+function reviewRestart(
+  draft: ServiceDraft,
+  service: Service,
+  slot: Slot,
+  entry: Entry,
+  context: ServiceContext,
+): void {
+  const { task } = entry;
+  if (hasReplacement(service, slot, entry, context)) {
+    draft.stop([entry], 'exited');
+    return;
+  }
+  const failureMoves = failureMoveOf(service, task, context);
+  if (failureMoves === undefined) return;
+  entry.task = { ...task, ...stopFields({ code: 'keeps-failing' }) };
+  draft.stop([entry], 'exited');
+  // The node can have started the container again, so the replacement waits for the report of its stop.
+  const options = { slot, desiredState: TaskState.READY };
+  draft.create(slot, { ...newReplacement(context.cluster, service, task, options), failureMoves });
+}
+
 function moveAway(
   draft: ServiceDraft,
   service: Service,
@@ -121,9 +149,16 @@ function moveAway(
     draft.wakeAt(cluster.mayReplaceAtMs(task.nodeId));
     return;
   }
-  const awaitedMs = evictionReason === 'down' ? awaitedUntilMs(task, context) : 0;
+  const awaitedMs =
+    evictionReason === 'down'
+      ? Math.max(awaitedUntilMs(task, context), shutdownWaitUntilMs(task, context))
+      : 0;
   if (awaitedMs > nowMs) {
     draft.wakeAt(awaitedMs);
+    return;
+  }
+  if (evictionReason === 'reboot' && canBeHeld(task, context)) {
+    draft.restart(entry, 'reboot-granted', true);
     return;
   }
   const tie = evictionReason === 'volume' ? localTie(cluster, service, task) : undefined;
@@ -241,7 +276,7 @@ export function exitedOnItsOwn(task: Task): boolean {
  */
 export function shouldRestart(task: Task, slot: Slot): boolean {
   const policy = restartPolicyOf(task);
-  if (policy.condition === 'none') return false;
+  if (policy.condition === 'none' || task.status?.isExhausted) return false;
   if (policy.condition === 'on-failure' && stateOf(task) === TaskState.COMPLETE) return false;
   if (policy.maxAttempts === 0 || !exitedOnItsOwn(task)) return true;
   return restartsBefore(task, slot, policy) < policy.maxAttempts;

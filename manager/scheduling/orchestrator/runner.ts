@@ -13,6 +13,7 @@ import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
@@ -75,10 +76,13 @@ export class Orchestrator implements LoopBody {
   #inProgress: string[] = [];
   /** The tasks that existed when this manager became the leader, until all of them are checked. */
   #scan: TaskScan | undefined;
+  /** The store's format at the last commit. A migration changes how tasks restart. */
+  #format: number;
 
   constructor(deps: OrchestratorDeps) {
     this.#deps = deps;
     this.#steps = new ClockSteps(deps.clock);
+    this.#format = deps.store.format;
   }
 
   start(): void {
@@ -100,6 +104,10 @@ export class Orchestrator implements LoopBody {
     const before = this.#dirty.size;
     const nowMs = this.#now();
     const wentDown: string[] = [];
+    const { store } = this.#deps;
+    if (store.format !== this.#format)
+      for (const { id } of store.all('service')) this.#dirtyService(id);
+    this.#format = store.format;
     for (const change of batch.changes) {
       if (change.table === 'task') this.#onTask(change, nowMs);
       else if (change.table === 'service') this.#onService(change, nowMs);
@@ -233,6 +241,7 @@ export class Orchestrator implements LoopBody {
     work?.slotChanged(slotIdOf(object));
     if (previous?.slot === 0) work?.slotChanged(slotIdOf(previous));
     if (action === 'create') {
+      if (object.exitOf !== undefined) this.#recordExit(object, object.exitOf, nowMs);
       // This loop created the task. Reconcile again, because a write with an unknown outcome may have created a
       // duplicate.
       this.#dirty.add(object.serviceId);
@@ -248,13 +257,16 @@ export class Orchestrator implements LoopBody {
     // States before RUNNING need no action, except for those of steps and prepared replacements,
     // and for errors that an update or a move reports (see below).
     const isPrepared = is === TaskState.READY && object.desiredState === TaskState.READY;
-    if (is !== was && (is >= TaskState.RUNNING || isPrepared || isPreStart(object))) {
+    const isNewRun = restartsOf(object.status) !== restartsOf(previous.status);
+    if (isNewRun) this.#lifetimes.get(object.serviceId)?.delete(object.id);
+    if (isNewRun || (is !== was && (is >= TaskState.RUNNING || isPrepared || isPreStart(object)))) {
       this.#recordLifetime(object, nowMs);
       this.#dirty.add(object.serviceId);
     } else if (
       object.desiredState !== previous.desiredState ||
       // A rolling update waits for its new tasks to be ready, so a change in health matters.
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy) ||
+      object.status?.hasFiles !== previous.status?.hasFiles ||
       isUnresponsive(object) !== isUnresponsive(previous) ||
       (isPreStart(object) && runsServer(taskReason(object.status))) ||
       closedPortsOf(object).length !== closedPortsOf(previous).length ||
@@ -391,6 +403,13 @@ export class Orchestrator implements LoopBody {
     if (stateOf(task) === TaskState.RUNNING)
       lifetimes.set(task.id, { ...lifetime, runningSinceMs: atMs });
     else if (isTerminal(stateOf(task))) lifetimes.set(task.id, { ...lifetime, endedAtMs: atMs });
+  }
+
+  /** Passes the lifetime of a task that has restarted to the record of its earlier run. */
+  #recordExit({ id, serviceId }: Task, taskId: string, endedAtMs: number): void {
+    const lifetimes = this.#lifetimes.get(serviceId);
+    lifetimes?.set(id, { ...lifetimes.get(taskId), endedAtMs });
+    lifetimes?.delete(taskId);
   }
 
   #lifetimeOf(taskId: string): TaskLifetime | undefined {

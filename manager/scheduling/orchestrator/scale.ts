@@ -3,9 +3,11 @@ import { stopsAllTasks } from '../../../shared/maintenance/plan.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../../model/nodes/node-state.ts';
+import { isRestartHeld } from '../../model/services/restart-request.ts';
 import type { Exemption } from '../../safety/causes.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
-import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { type Entry, type ServiceDraft, type Slot, stateOf } from './draft.ts';
+import { canBeHeld, shutdownWaitUntilMs } from './in-place.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { evictionCause } from './permit.ts';
 import { inRemovalOrder } from './removal-order.ts';
@@ -85,15 +87,23 @@ export function clearNodes(draft: ServiceDraft, service: Service, context: Servi
     if (node === undefined) {
       removeAll(draft, [slot], 'node-lost');
     } else if (isDown(node)) {
-      const awaitedMs = slot.wanted.map(({ task }) => awaitedUntilMs(task, context));
+      const awaitedMs = slot.wanted.flatMap(({ task }) => [
+        awaitedUntilMs(task, context),
+        shutdownWaitUntilMs(task, context),
+      ]);
       const dueMs = Math.max(cluster.mayReplaceAtMs(node.id), ...awaitedMs);
       if (dueMs > nowMs) draft.wakeAt(dueMs);
       else draft.stop(slot.wanted, 'node-lost');
     } else if (!canKeep(service, node, cluster)) {
       const isRebooted = stopsAllTasks(node) && !isJob(service.spec);
       const reason = isRebooted ? 'reboot' : isDrained(node) ? 'drained' : 'constraint';
-      const cause = evictionCause(draft, slot, slot.wanted, reason, context);
-      if (cause !== undefined) draft.stop(slot.wanted, cause);
+      const isHeld = ({ task }: Entry) =>
+        isRebooted && !isDrained(node) && canBeHeld(task, context);
+      for (const entry of slot.wanted.filter(isHeld))
+        if (!isRestartHeld(entry.task)) draft.restart(entry, 'reboot-granted', true);
+      const leaving = slot.wanted.filter((entry) => !isHeld(entry));
+      const cause = evictionCause(draft, slot, leaving, reason, context);
+      if (cause !== undefined) draft.stop(leaving, cause);
     }
   }
 }

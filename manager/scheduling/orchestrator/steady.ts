@@ -1,5 +1,7 @@
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { isBetweenRuns } from '../../../shared/model/service/restart-policy.ts';
+import { isRestartHeld } from '../../model/services/restart-request.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { isDirty, type ServiceContext } from './context.ts';
 import { type ServiceDraft, type Slot, stateOf } from './draft.ts';
@@ -68,5 +70,6 @@ export function isHealthyReplica(
   const task = tasks.length === 1 ? tasks[0] : undefined;
   if (task?.desiredState !== TaskState.RUNNING || stateOf(task) > TaskState.RUNNING) return false;
   if (isDirty(context, task) || context.leaving(task)) return false;
+  if (isBetweenRuns(task) || isRestartHeld(task)) return false;
   return evictionReasonOf(context, service, task) === undefined;
 }

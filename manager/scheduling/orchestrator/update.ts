@@ -29,10 +29,11 @@ import { CAUSES } from '../../safety/causes.ts';
 import { permittedSpec } from '../../safety/start.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
-import { isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
+import { type Entry, isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';
-import { awaitingLostNodes } from './fallback.ts';
+import { awaitingLostNodes, fallbackOf } from './fallback.ts';
 import { finishSlot, hasRoutes, readyTimeoutMs, unreadyUntilMs } from './handover.ts';
+import { isRestartable, withVersionOf } from './in-place.ts';
 import {
   awaitsListener,
   isBlockedByOldTask,
@@ -108,8 +109,10 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const maxCanaries = Math.max(0, Math.min(count, canaries));
   const blocker = diskPressureCheck(service, context);
   const candidates = dirty.filter((slot) => blocker(slot) === undefined).sort(brokenFirst);
-  const picked =
-    slotsToStartTogether(service, slots, candidates, context) ?? candidates.slice(0, maxCanaries);
+  const together = candidates.some((slot) => restartableIn(slot, service, context))
+    ? undefined
+    : slotsToStartTogether(service, slots, candidates, context);
+  const picked = together ?? candidates.slice(0, maxCanaries);
   const permits = picked.map((slot) => updateSlot(draft, service, slot, policy, context));
   // Waiting for a new task to become ready is the normal course of an update.
   const refusal =
@@ -459,6 +462,14 @@ function updateSlot(
 ): SlotPermit {
   const { cluster } = context;
   const { wanted } = slot;
+  const restarted = restartableIn(slot, service, context);
+  if (restarted !== undefined) {
+    const permit = permitStop(draft, slot, [restarted], 'update', context);
+    if (permit.approval === undefined) return permit;
+    restarted.task = withVersionOf(service, restarted.task, service.specVersion);
+    draft.restart(restarted, permit.approval);
+    return permit;
+  }
   const overlaps = wanted.every(
     ({ task }) =>
       startsFirst(service, policy.order, task, context) &&
@@ -483,6 +494,12 @@ function updateSlot(
   const desiredState = stopping ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newTask(cluster, service, { slot, desiredState }));
   return permit;
+}
+
+/** Returns a slot's task if the update only has to restart it. The fallback of a task on a down node gets no container. */
+function restartableIn(slot: Slot, service: Service, context: ServiceContext): Entry | undefined {
+  const entry = slot.wanted.length === 1 ? slot.wanted[0] : fallbackOf(slot)?.kept;
+  return entry && isRestartable(service, entry.task, context) ? entry : undefined;
 }
 
 function brokenFirst(a: Slot, b: Slot): number {

@@ -29,6 +29,9 @@ export class FailureHistory {
     } else if (change.table === 'task') {
       const { object, previous } = change;
       if (hasFailed(object) && !(previous && hasFailed(previous))) this.#record(object, nowMs);
+      // The node has restarted the task often enough, even if some of those failures are old or were never recorded.
+      if (keepsFailing(object) && !(previous && keepsFailing(previous)))
+        for (let count = 0; count < FAILURES_TO_AVOID; count++) this.#record(object, nowMs);
     }
   }
 
@@ -59,6 +62,8 @@ export class FailureHistory {
     groups.set(key, times.slice(-FAILURES_TO_AVOID));
   }
 }
+
+const keepsFailing = ({ stopCode }: Task) => stopCode?.code === 'keeps-failing';
 
 function hasFailed(task: Task): boolean {
   const state = taskStateName(task.status?.state ?? TaskState.NEW);

@@ -1,6 +1,6 @@
 // The restart policy of a task. Its node applies it if the task restarts in place, and the leader otherwise.
 import { nsToMs } from '../../docker/units.ts';
-import type { Task } from '../../gen/shoal/v1/objects.ts';
+import { type Task, TaskState, type TaskStatus } from '../../gen/shoal/v1/objects.ts';
 import { type RestartCondition, restartCondition } from './lifecycle.ts';
 
 /**
@@ -32,7 +32,17 @@ export function restartPolicyOf(task: Task): RestartPolicy {
   };
 }
 
+/** Returns the number of a task's runs before the one that the status describes. */
+export function restartsOf(status: TaskStatus | undefined): number {
+  return status?.restarts ?? 0;
+}
+
+/** Reports whether a task's process has exited, and its node has yet to start the container again. */
+export function isBetweenRuns({ status }: Task): boolean {
+  return restartsOf(status) > 0 && status?.state === TaskState.READY;
+}
+
 /** Reports whether the managers have requested a restart that the task's node has not reported yet. */
 export function awaitsRestart({ restartRequest, status }: Task): boolean {
-  return (restartRequest?.restarts ?? 0) > (status?.restarts ?? 0);
+  return (restartRequest?.restarts ?? 0) > restartsOf(status);
 }

@@ -6,6 +6,7 @@ import {
   TaskState,
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { restartsOf } from '../../../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isOnFileServer } from '../../../../shared/model/volume/file-servers.ts';
@@ -154,6 +155,7 @@ export function isActive(task: Task): boolean {
 /** Reports whether a task has had a container, so that it may have written to its volumes. */
 export function hasStarted({ status }: Task): boolean {
   const state = status?.state ?? TaskState.NEW;
+  if (restartsOf(status) > 0) return true;
   if (state === TaskState.SHUTDOWN || state === TaskState.ORPHANED)
     return status?.container !== undefined;
   return state >= TaskState.STARTING && state !== TaskState.REJECTED;

@@ -334,7 +334,18 @@ export interface TaskStatus {
     | boolean
     | undefined;
   /** Set in a terminal status if the node has used up the restart policy's attempts. */
-  isExhausted?: boolean | undefined;
+  isExhausted?:
+    | boolean
+    | undefined;
+  /** In the status READY of a later run, the time between the last exit and the next start. */
+  restartDelayMs?: number | undefined;
+}
+
+export interface FailureMoves {
+  /** The number of recent moves of the slot. */
+  count: number;
+  /** The time of the last one. */
+  atMs: number;
 }
 
 export interface TaskExits {
@@ -453,6 +464,10 @@ export interface Task {
   /** Set if this task only records an earlier run of the task with this id. It has no container of its own. */
   exitOf?:
     | string
+    | undefined;
+  /** Set if the task replaces one that kept failing on another node. */
+  failureMoves?:
+    | FailureMoves
     | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
@@ -3340,6 +3355,7 @@ function createBaseTaskStatus(): TaskStatus {
     startedAtMs: undefined,
     hasFiles: undefined,
     isExhausted: undefined,
+    restartDelayMs: undefined,
   };
 }
 
@@ -3410,6 +3426,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.isExhausted !== undefined) {
       writer.uint32(288).bool(message.isExhausted);
+    }
+    if (message.restartDelayMs !== undefined) {
+      writer.uint32(296).int64(message.restartDelayMs);
     }
     return writer;
   },
@@ -3603,6 +3622,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.isExhausted = reader.bool();
             continue;
           }
+          case 37: {
+            if (tag !== 296) {
+              break;
+            }
+
+            message.restartDelayMs = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3658,6 +3685,74 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.startedAtMs = object.startedAtMs ?? undefined;
     message.hasFiles = object.hasFiles ?? undefined;
     message.isExhausted = object.isExhausted ?? undefined;
+    message.restartDelayMs = object.restartDelayMs ?? undefined;
+    return message;
+  },
+};
+
+function createBaseFailureMoves(): FailureMoves {
+  return { count: 0, atMs: 0 };
+}
+
+export const FailureMoves: MessageFns<FailureMoves> = {
+  encode(message: FailureMoves, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.count !== 0) {
+      writer.uint32(8).int64(message.count);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FailureMoves {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFailureMoves();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.count = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FailureMoves>): FailureMoves {
+    return FailureMoves.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FailureMoves>): FailureMoves {
+    const message = createBaseFailureMoves();
+    message.count = object.count ?? 0;
+    message.atMs = object.atMs ?? 0;
     return message;
   },
 };
@@ -4133,6 +4228,7 @@ function createBaseTask(): Task {
     restartsInPlace: undefined,
     restartRequest: undefined,
     exitOf: undefined,
+    failureMoves: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -4220,6 +4316,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.exitOf !== undefined) {
       writer.uint32(210).string(message.exitOf);
+    }
+    if (message.failureMoves !== undefined) {
+      FailureMoves.encode(message.failureMoves, writer.uint32(218).fork()).join();
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -4462,6 +4561,14 @@ export const Task: MessageFns<Task> = {
             message.exitOf = reader.string();
             continue;
           }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.failureMoves = FailureMoves.decode(reader, reader.uint32());
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -4540,6 +4647,9 @@ export const Task: MessageFns<Task> = {
       ? RestartRequest.fromPartial(object.restartRequest)
       : undefined;
     message.exitOf = object.exitOf ?? undefined;
+    message.failureMoves = (object.failureMoves !== undefined && object.failureMoves !== null)
+      ? FailureMoves.fromPartial(object.failureMoves)
+      : undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;
