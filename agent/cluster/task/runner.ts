@@ -32,13 +32,14 @@ export type RunnerDeps = TaskContainerDeps &
     formerListeners?(task: Task): readonly Promise<void>[];
     /**
      * Resolves when a task whose container last ran before the host's boot is allowed to start. `note` receives the reason
-     * for the wait. Rejects if `signal` aborts.
+     * for the wait. Rejects if `signal` aborts. The result is `leaderless` if no leader has confirmed the assignment, and a
+     * held restart request then does not keep the task stopped.
      */
     untilAdmitted?(
       task: () => Task,
       note: (why: Reason) => void,
       signal: AbortSignal,
-    ): Promise<void>;
+    ): Promise<'confirmed' | 'leaderless'>;
   }>;
 
 const DONE: Result = { kind: 'done' };
