@@ -8,6 +8,10 @@ import { YES_TO_PLAN } from '../stack/ask/review.ts';
 
 const FLAGS = {
   detach: { short: 'd', about: 'Restart all services at once, and do not wait for the result' },
+  recreate: {
+    about:
+      'Create new containers, without the files that the present ones have outside their mounts',
+  },
   ...YES_TO_PLAN,
 } as const satisfies Flags;
 
@@ -17,7 +21,12 @@ export const restart = command({
   takes: '[SERVICE...]',
   flags: { ...FLAGS, ...PROJECT_FLAGS },
   waits: true,
-  examples: ['shoal restart', 'shoal restart web worker', 'shoal restart --stack shop web'],
+  examples: [
+    'shoal restart',
+    'shoal restart web worker',
+    'shoal restart --recreate web',
+    'shoal restart --stack shop web',
+  ],
   async run({ engine, flags, rest }) {
     if (rest.length > 0)
       return restartServices(engine, await resolveServices(engine, flags, rest), flags);

@@ -4,6 +4,7 @@ import { Limiter } from '../../shared/async/limiter.ts';
 import type { NodeContents, Service, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../shared/model/jobs/jobs.ts';
+import { restartsOf } from '../../shared/model/service/restart-policy.ts';
 import type { Pause } from '../model/loop/turns.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
@@ -42,7 +43,7 @@ export async function freshContents(
     const running = replicaTasks(store, id).filter(
       (task) =>
         isActive(task) &&
-        task.status?.state === TaskState.RUNNING &&
+        (task.status?.state === TaskState.RUNNING || restartsOf(task.status) > 0) &&
         !isDown(store.get('node', task.nodeId)),
     );
     let count = 0;

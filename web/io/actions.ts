@@ -51,7 +51,7 @@ export function scale({ id, name, stack, wanted }: ServiceRow, isScaled: boolean
 export function restart({ id, name, stack, wanted }: ServiceRow): Action {
   return {
     title: `Restart ${name}`,
-    effect: () => `Replaces ${tasksText(wanted)} with a rolling update.`,
+    effect: () => `Restarts ${tasksText(wanted)} with a rolling update.`,
     stack: stack || undefined,
     ...restarting(async () => [await get<ServiceJson>(`services/${id}`)]),
   };
@@ -62,7 +62,7 @@ export function restartStack({ name }: StackRow): Action {
   return {
     title: `Restart ${name}`,
     effect: () =>
-      'Replaces the tasks of all services at the same time, each with a rolling update. Jobs do not run again.',
+      'Restarts the tasks of all services at the same time, each with a rolling update. Jobs do not run again.',
     stack: name,
     ...restarting(async () => {
       const services = longRunning(await get<ServiceJson[]>(`services?status=true&${query}`));
@@ -75,23 +75,28 @@ export function restartStack({ name }: StackRow): Action {
 /** Restarts the services that `read` has returned for the plan. */
 function restarting(read: () => Promise<readonly ServiceJson[]>) {
   let services: readonly ServiceJson[] = [];
+  let query = '';
   return {
     button: 'Restart',
     async loadPlan() {
       const { readLosses } = await import('../../shared/project/preview/read-plan.ts');
+      const { readRestartMode } = await import('../../shared/project/preview/read-restart.ts');
       services = await read();
       for (const service of services) {
         const refusal = restartRefusal(service);
         if (refusal) throw new Error(`Cannot restart ${service.Spec.Name}: ${refusal}`);
       }
-      const findings = await readLosses(
+      const mode = await readRestartMode(
         cluster,
         services.map(({ Spec }) => Spec),
       );
+      query = mode.query;
+      const findings = await readLosses(cluster, mode.replaced);
       return () => findings;
     },
     async run() {
-      for (const { ID } of services) await change<ServiceJson>(`services/${ID}`, withForceUpdate);
+      for (const { ID } of services)
+        await change<ServiceJson>(`services/${ID}`, withForceUpdate, query);
     },
   };
 }

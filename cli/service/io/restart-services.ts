@@ -1,7 +1,9 @@
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { restartRefusal, withForceUpdate } from '../../../shared/model/service/restart.ts';
+import { readRestartMode } from '../../../shared/project/preview/read-restart.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { interruptible } from '../../follow/io/interruptible.ts';
+import { repeat } from '../../follow/io/repeat.ts';
 import { hasSchedule } from '../../jobs/cron.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { InterruptedError } from '../../terminal/interrupted-error.ts';
@@ -11,7 +13,7 @@ import { followChange } from './converge.ts';
 import { incompleteDataWarnings } from './initializing-tasks.ts';
 
 /**
- * Replaces the tasks of the services, one service after the other, and follows each like an update. Throws at the first
+ * Restarts or replaces the tasks of the services, one service after the other, and follows each like an update. Throws at the first
  * failure, and before any change if one of the services cannot be restarted.
  */
 export async function restartServices(
@@ -20,19 +22,20 @@ export async function restartServices(
   {
     detach = false,
     yes = false,
-  }: Readonly<{ detach?: boolean | undefined; yes?: boolean | undefined }>,
+    recreate = false,
+  }: Readonly<Partial<Record<'detach' | 'yes' | 'recreate', boolean | undefined>>>,
 ): Promise<void> {
   const waiting = [...new Map(services.map((service) => [service.ID, service])).values()];
   waiting.forEach(checkRestart);
-  await confirmLosses(
-    engine,
-    { yes },
-    waiting.map(({ Spec }) => Spec),
-  );
+  const specs = waiting.map(({ Spec }) => Spec);
+  const { replaced, query } = recreate
+    ? { replaced: specs, query: '' }
+    : await repeat(() => readRestartMode(engine, specs), { signal: engine.signal });
+  await confirmLosses(engine, { yes }, replaced);
   try {
     await interruptible(engine, async () => {
       for (let next = waiting.shift(); next !== undefined; next = waiting.shift())
-        await restart(engine, next, detach);
+        await restart(engine, next, query, detach);
     });
   } catch (error) {
     const names = waiting.map(({ Spec }) => Spec.Name);
@@ -42,10 +45,16 @@ export async function restartServices(
   }
 }
 
-async function restart(engine: Engine, service: ServiceJson, detach: boolean): Promise<void> {
+async function restart(
+  engine: Engine,
+  service: ServiceJson,
+  query: string,
+  detach: boolean,
+): Promise<void> {
   const { ID, Spec } = service;
   const stopped = await incompleteDataWarnings(engine, { service: [ID] }, 'update');
   const warnings = await updateService(engine, ID, {
+    query,
     change: (current) => {
       checkRestart(current);
       return withForceUpdate(current.Spec);

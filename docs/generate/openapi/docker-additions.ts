@@ -179,6 +179,9 @@ export const DOCKER_ADDITIONS: Section = {
       'PreStartStep?': integer(
         'The number of the step that the task runs, from 1, or 0 for a one-off task. Such a task has no `Slot`.',
       ),
+      'ExitOf?': string(
+        'Set if the task only records an earlier run of the task with this ID, which has restarted in its container.',
+      ),
       Status: openObject({
         'Reason?': ref('Reason'),
         'ClosedPorts?': openObject(
@@ -190,9 +193,8 @@ export const DOCKER_ADDITIONS: Section = {
           },
           'The ports of HTTP routes that the task does not listen on.',
         ),
-        'ReadyAt?': string(
-          'When the running task first became ready, in the format of `Timestamp`.',
-        ),
+        'ReadyAt?': string('When the task first became ready, in the format of `Timestamp`.'),
+        'Restarts?': integer("How often the node has started the task's container again."),
         'Importing?': boolean(
           'True while the task has new data, and has not listened on a TCP port yet.',
         ),
@@ -228,7 +230,12 @@ export const DOCKER_ADDITIONS: Section = {
       summary: 'Update a service',
       ...CHANGES,
       extendsDocker: true,
-      query: { version: VERSION },
+      query: {
+        version: VERSION,
+        'keepContainers?': boolean(
+          'If the update changes only `ForceUpdate`, tasks with the Compose life cycle restart in their containers.',
+        ),
+      },
       body: { schema: ref('ServiceSpec') },
       responses: { 200: AS_IN_DOCKER },
     },

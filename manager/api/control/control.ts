@@ -305,6 +305,7 @@ export class Control {
           removeAutoscale,
           confinesLogin,
           inScope,
+          keepsContainers: request.keepContainers === true,
         };
         let before: ServiceSpec | undefined;
         const update = () => {

@@ -1,7 +1,7 @@
 // Reads replicas from the store.
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { isJob } from '../../../shared/model/jobs/jobs.ts';
+import { isJob, shownDesiredState } from '../../../shared/model/jobs/jobs.ts';
 import { isDown } from '../../../shared/model/node/down.ts';
 import { type Replica, replicasIn } from '../../../shared/model/replica/replica.ts';
 import { hasClients, type TaskFacts } from '../../../shared/model/replica/task.ts';
@@ -57,7 +57,7 @@ export class StoredTask implements TaskFacts {
     return this.stored.desiredState === TaskState.REMOVE;
   }
   get isHeldBack() {
-    return this.stored.desiredState === TaskState.READY;
+    return shownDesiredState(this.stored) === TaskState.READY;
   }
   get isNodeDown() {
     return this.nodeId !== '' && isDown(this.#view.get('node', this.nodeId));

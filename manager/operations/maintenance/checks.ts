@@ -28,6 +28,7 @@ import { grantReboot, rebootRefusal } from '../../safety/reboot.ts';
 import { type Fit, fitCheck } from '../../scheduling/rebalancer/reboot-fit.ts';
 import { isOnNode } from '../../scheduling/scheduler/usage.ts';
 import type { ReadView } from '../../store/types.ts';
+import type { FoundFiles } from './file-searches.ts';
 
 /** The conditions that a plan waits for. A check returns a message for the operator, or undefined if it passes. */
 export type Checks = Readonly<{
@@ -36,8 +37,8 @@ export type Checks = Readonly<{
   grant(node: Node): Grant;
   /** Reports whether the node is a Raft member that does not respond to the leader. */
   isUnreachable(node: Node): boolean;
-  /** Checks that the node's tasks fit elsewhere or can restart in place, and that their services can spare them. */
-  fit(node: Node): Fit;
+  /** Checks that the node's tasks fit elsewhere or can restart in place, and that their services can spare them. Returns undefined while the node searches its containers for data. */
+  fit(node: Node): Fit | undefined;
   /** Returns the number of ready tasks of each service that has a task on the node. */
   readyTasks(node: Node): Record<string, number>;
   /** Checks that those services have recovered, which means that they have as many ready tasks as before. */
@@ -63,6 +64,7 @@ export function checksOf(
   members: readonly MemberStatus[],
   nowMs: number,
   presence?: Presence,
+  filesOf: (node: Node) => FoundFiles = () => ({ serviceIds: [], isFresh: true }),
 ): Checks {
   const tasksOn = ({ id }: Node) => [...view.tasksOfNode(id)].filter(isOnNode);
   const [blockers, fitOf] = [new Blockers(view, members), fitCheck(view, nowMs)];
@@ -77,7 +79,8 @@ export function checksOf(
     isUnreachable: ({ id }) =>
       members.some(({ member, active }) => member.nodeId === id && !active),
     fit(node) {
-      const fit = fitOf(node);
+      const { serviceIds, isFresh } = filesOf(node);
+      const fit = fitOf(node, serviceIds);
       // A service that has failed to move in an earlier turn of this plan would fail again.
       const plan = view.cluster()?.maintenance?.plan;
       const earlier = (plan && recordIn(plan, node)?.pinnedServiceIds) ?? [];
@@ -87,7 +90,8 @@ export function checksOf(
       const refusal =
         rebootRefusal(view, node, pinnedServiceIds) ??
         grantReboot(view, node, pinnedServiceIds, presence).refusal;
-      return refusal === undefined ? { pinnedServiceIds } : { obstacle: reasonText(refusal) };
+      if (refusal !== undefined) return { obstacle: reasonText(refusal) };
+      return isFresh ? { pinnedServiceIds } : undefined;
     },
     readyTasks(node) {
       const replicas = tasksOn(node).filter((task) => !runsToCompletion(task));

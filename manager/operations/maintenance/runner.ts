@@ -21,12 +21,16 @@ import {
 import { maintenanceActions } from '../../model/nodes/maintenance-plan.ts';
 import { inForceSince } from '../../model/services/schedule.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
+import type { ContentsDeps } from '../../safety/ask-contents.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { rebalanceActions } from './actions.ts';
 import { checksOf } from './checks.ts';
+import { FileSearches } from './file-searches.ts';
 import { step } from './step.ts';
 
-export type MaintenanceDeps = LeaderDeps & Readonly<{ consensus: Pick<Consensus, 'status'> }>;
+export type MaintenanceDeps = LeaderDeps &
+  ContentsDeps &
+  Readonly<{ consensus: Pick<Consensus, 'status'> }>;
 
 /** Interval between steps while a plan waits for tasks, volumes or Raft. */
 const POLL_MS = 250;
@@ -34,17 +38,19 @@ const WINDOW_POLL_MS = 60_000;
 
 /** Runs the leader loop that advances the maintenance plan, and starts one in the reboot window. */
 export function runMaintenance(deps: MaintenanceDeps, signal: AbortSignal): Promise<void> {
-  return runLeaderLoop(deps, new MaintenanceLoop(deps), signal);
+  return runLeaderLoop(deps, new MaintenanceLoop(deps, signal), signal);
 }
 
 class MaintenanceLoop implements LoopBody {
   readonly name = 'maintenance';
   readonly #deps: MaintenanceDeps;
+  readonly #files: FileSearches;
   /** The monotonic time at which each wait of the last step began. */
   #waits = new Map<string, number>();
 
-  constructor(deps: MaintenanceDeps) {
+  constructor(deps: MaintenanceDeps, signal: AbortSignal) {
     this.#deps = deps;
+    this.#files = new FileSearches(deps, signal);
   }
 
   start(): void {
@@ -61,6 +67,7 @@ class MaintenanceLoop implements LoopBody {
     const cluster = this.#deps.store.cluster();
     const { plan, window } = cluster?.maintenance ?? {};
     if (cluster && plan && isOpen(plan)) return this.#advance(cluster, plan);
+    this.#files.clear();
     return cluster && window ? this.#followWindow(cluster, window) : { units: [] };
   }
 
@@ -75,7 +82,9 @@ class MaintenanceLoop implements LoopBody {
     const all = [...store.all('node')].sort(byHostname);
     const earlier = this.#waits;
     this.#waits = new Map();
-    const checks = checksOf(store, members, nowMs, this.#deps.liveness);
+    const checks = checksOf(store, members, nowMs, this.#deps.liveness, (node) =>
+      this.#files.of(node),
+    );
     const { plan, nodes } = step(before, {
       nodes: all,
       leaderId: members.find(({ member }) => member.raftId === raftId)?.member.nodeId ?? '',

@@ -125,7 +125,9 @@ function startReboot(plan: MaintenancePlan, candidates: readonly Node[], facts: 
   const delays: Delay[] = [];
   const sorted = candidates.toSorted((a, b) => rank(a) - rank(b));
   for (const node of unblocked(sorted, 'reboot', checks, delays).take(MAX_CHECKED_PER_STEP)) {
-    const { obstacle, pinnedServiceIds = [] } = checks.fit(node);
+    const fit = checks.fit(node);
+    if (fit === undefined) return { plan, nodes: [] };
+    const { obstacle, pinnedServiceIds = [] } = fit;
     if (obstacle === undefined) {
       const details = { readyTasks: checks.readyTasks(node), pinnedServiceIds };
       return {

@@ -1,13 +1,15 @@
 // The leader's part for tasks that their node restarts in the same container. The node applies the restart policy. The
 // leader requests restarts, and moves a task that keeps failing.
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isJob } from '../../../shared/model/jobs/jobs.ts';
-import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isBetweenRuns, restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { isDrained } from '../../model/nodes/node-state.ts';
-import { acceptsRestartRequest, isRestartHeld } from '../../model/services/restart-request.ts';
+import {
+  acceptsRestartRequest,
+  isRestartHeld,
+  restartsOnNode,
+} from '../../model/services/restart-request.ts';
 import { isReplicatedService } from '../../model/volumes/reboot.ts';
 import { hasWrittenData } from '../../model/volumes/task-data.ts';
 import { hasSuccessorNode } from '../../safety/working-copy.ts';
@@ -21,11 +23,6 @@ import { localTie } from './volumes.ts';
 const FAILURE_MOVES = { maxCount: 2, periodMs: 3_600_000 };
 /** How long a task with files outside its mounts waits for a node that has announced its shutdown. */
 const SHUTDOWN_WAIT_MS = 5 * 60_000;
-
-/** Reports whether the nodes restart a service's replicas. A manager with version 0.7.0 would ignore their reports. */
-export function restartsOnNode({ format }: Pick<ReadView, 'format'>, { spec }: Service): boolean {
-  return format >= 3 && hasComposeLifecycle(spec?.labels) && !isJob(spec);
-}
 
 /** Sets `restarts_in_place` in the current tasks. Neither a label of the service nor an upgrade replaces them. */
 export function recordRestartMode(draft: ServiceDraft, service: Service, view: ReadView): void {

@@ -40,17 +40,22 @@ type Planning = Readonly<{ view: ReadView; mirror: Mirror; check: LossCheck }>;
 
 const TOO_LARGE = 'the cluster is too large to check whether the tasks fit on the other nodes';
 
-/** Returns a function that checks whether a node's tasks can move to other nodes, or restart in place. */
-export function fitCheck(view: ReadView, nowMs: number): (node: Node) => Fit {
+/** Returns a function that checks whether a node's tasks can move to other nodes, or restart in place. The services in `stayingIds` do not move. */
+export function fitCheck(
+  view: ReadView,
+  nowMs: number,
+): (node: Node, stayingIds?: readonly string[]) => Fit {
   let planning: Planning | undefined;
-  return (node) => {
+  return (node, stayingIds = []) => {
     planning ??= planningOf(view, nowMs);
     const groups = groupsOn(
       planning,
       node,
-      (service, task) => !restartsInPlace(service, task, node, []),
+      (service, task) => !restartsInPlace(service, task, node, stayingIds),
     );
-    return fitOf(planning, node, groups);
+    const fit = fitOf(planning, node, groups);
+    if (stayingIds.length === 0) return fit;
+    return { ...fit, pinnedServiceIds: [...stayingIds, ...(fit.pinnedServiceIds ?? [])] };
   };
 }
 

@@ -86,6 +86,8 @@ export type TaskJson = Readonly<{
   Slot?: number;
   /** The number of the `pre_start` step that the task runs, from 1. It is 0 for a one-off task. */
   PreStartStep?: number;
+  /** Set if this task only records an earlier run of the task with this ID. */
+  ExitOf?: string;
   NodeID?: string;
   Spec: TaskSpecJson;
   DesiredState: string;
@@ -97,8 +99,10 @@ export type TaskJson = Readonly<{
     /** The code of `Err`, or of `Message` if there is no error. */
     Reason?: ReasonJson;
     ContainerStatus?: Readonly<{ ContainerID?: string }>;
-    /** When the running task first became ready. */
+    /** When the task first became ready. */
     ReadyAt?: string;
+    /** How often the node has started the task's container again. */
+    Restarts?: number;
     /** Whether the task has new data, and has not listened on a TCP port yet. */
     Importing?: boolean;
     /** The targets of the mounts that were empty, if the task has failed during its first writes to them. */

@@ -1,5 +1,6 @@
 import type { Service, ServiceSpec, Task } from '../../gen/shoal/v1/objects.ts';
 import { TaskState } from '../../gen/shoal/v1/objects.ts';
+import { isBetweenRuns } from '../service/restart-policy.ts';
 
 /** Reports whether a service is a job, whose tasks run to completion. */
 export function isJob(spec: Pick<ServiceSpec, 'mode'> | undefined): boolean {
@@ -27,9 +28,11 @@ export function runsToCompletion({
  * While the task has work to do, the stored state is RUNNING, so that nodes treat it like any other task.
  */
 export function shownDesiredState(
-  task: Pick<Task, 'desiredState' | 'jobIteration' | 'preStart'>,
+  task: Pick<Task, 'desiredState' | 'jobIteration' | 'preStart' | 'status'>,
 ): TaskState {
   const { desiredState } = task;
+  // Swarm's replacement of a failed task has this state during its restart delay.
+  if (desiredState === TaskState.RUNNING && isBetweenRuns(task)) return TaskState.READY;
   return runsToCompletion(task) && desiredState === TaskState.RUNNING
     ? TaskState.COMPLETE
     : desiredState;

@@ -38,7 +38,7 @@ export function restartsOf(status: TaskStatus | undefined): number {
 }
 
 /** Reports whether a task's process has exited, and its node has yet to start the container again. */
-export function isBetweenRuns({ status }: Task): boolean {
+export function isBetweenRuns({ status }: Pick<Task, 'status'>): boolean {
   return restartsOf(status) > 0 && status?.state === TaskState.READY;
 }
 

@@ -35,6 +35,12 @@ export type ServiceFiles = Readonly<{
 export const tasksPath = (service: string): string =>
   `/tasks?filters=${encodeURIComponent(JSON.stringify({ service: [service] }))}`;
 
+/** Reports whether a task has been ready and then restarted in its container, which still has its files in any state. */
+function hasRestarted({ DesiredState, Status }: TaskJson): boolean {
+  const isWanted = ['ready', 'running'].includes(DesiredState);
+  return isWanted && Status.Restarts !== undefined && Status.ReadyAt !== undefined;
+}
+
 function keptOf(tasks: readonly TaskJson[]): ServiceFiles['kept'] {
   const kept = tasks
     .filter(({ DesiredState }) => ['ready', 'running'].includes(DesiredState))
@@ -64,9 +70,12 @@ export class TaskSearches {
 
   /** Searches the replicas among all tasks of a service. */
   async serviceFiles(tasks: readonly TaskJson[]): Promise<ServiceFiles> {
-    const running = tasks.filter(({ Status }) => ['starting', 'running'].includes(Status.State));
+    const running = tasks.filter(
+      (one) => ['starting', 'running'].includes(one.Status.State) || hasRestarted(one),
+    );
     const replicas = running.filter(
-      (one) => one.PreStartStep === undefined && one.DesiredState === 'running',
+      (one) =>
+        one.PreStartStep === undefined && (one.DesiredState === 'running' || hasRestarted(one)),
     );
     const isStopped = tasks.length > 0 && running.length === 0;
     return { ...(await this.writtenFiles(replicas)), isStopped, kept: keptOf(tasks) };
@@ -74,7 +83,7 @@ export class TaskSearches {
 
   async writtenFiles(tasks: readonly TaskJson[]): Promise<Pick<ServiceFiles, 'found' | 'gaps'>> {
     // What a task writes before it is ready, its replacement writes again.
-    const ready = tasks.filter(({ Status }) => Status.State === 'running');
+    const ready = tasks.filter((one) => one.Status.State === 'running' || hasRestarted(one));
     const results = await Promise.all(
       ready.slice(0, MAX_SEARCHED_TASKS).map((task) => {
         const query = `?ready=${Date.parse(task.Status.ReadyAt ?? task.Status.Timestamp)}`;

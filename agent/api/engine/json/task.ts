@@ -47,6 +47,7 @@ export function taskJson(task: Task, networkOf: (id: string) => Network | undefi
     ...(task.preStart
       ? { PreStartStep: task.preStart.step }
       : task.slot > 0 && { Slot: shownSlot(task) }),
+    ...(task.exitOf !== undefined && { ExitOf: task.exitOf }),
     ...(task.nodeId !== '' && { NodeID: task.nodeId }),
     Status: statusJson(task),
     DesiredState: taskState.encode(shownDesiredState(task)),
@@ -90,6 +91,7 @@ function statusJson(task: Task) {
     }),
     ...closedPortFields(status),
     ...(status?.readyAtMs !== undefined && { ReadyAt: rfc3339(status.readyAtMs) }),
+    ...(status?.restarts && { Restarts: status.restarts }),
     ...(status?.importing && { Importing: true }),
     ...(status?.incompleteData && { IncompleteData: status.incompleteData.paths }),
     PortStatus:

@@ -306,6 +306,7 @@ async function updateBy(deps: Deps, call: Call) {
     rollback: rollback === 'previous',
     registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
     removeAutoscale: fieldOf(body, 'autoscale') === null,
+    keepContainers: isTrue(call.query.get('keepContainers')) || undefined,
   };
   return { given, before, request, warnings };
 }

@@ -1,4 +1,6 @@
 // Describes what the reboot or the removal of nodes would do if it began now.
+
+import { Limiter } from '../../../../shared/async/limiter.ts';
 import {
   MaintenancePlan,
   type MaintenanceSpec,
@@ -16,6 +18,7 @@ import { nodeLossesOf } from '../../../problems/server-loss.ts';
 import type { MemberStatus } from '../../../raft/client/consensus.ts';
 import { askContents } from '../../../safety/ask-contents.ts';
 import { Blockers } from '../../../safety/blockers.ts';
+import { servicesWithFiles } from '../../../safety/container-files.ts';
 import { nodeInventory } from '../../../safety/inventory.ts';
 import { rebootInterruptions, rebootRefusal } from '../../../safety/reboot.ts';
 import { drainCheck, fitCheck } from '../../../scheduling/rebalancer/reboot-fit.ts';
@@ -23,13 +26,15 @@ import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
 
 const MAX_WAIT_MS = 60_000;
+const CONCURRENT_NODES = 128;
 
-/** Each node is evaluated as if it were the first, because the placement of the tasks that move is not known yet. */
+/** Each node is evaluated as if it were the first, because the placement of the tasks that move is not known yet. `withFiles` is the result of `presentFiles`. */
 export function previewReboot(
   view: ReadView,
   members: readonly MemberStatus[],
   spec: MaintenanceSpec,
   nowMs: number,
+  withFiles: ReadonlyMap<string, readonly string[]> = new Map(),
 ): NodePreview[] {
   const plan = MaintenancePlan.fromPartial({ id: 'preview', spec });
   const [blockers, fitOf] = [new Blockers(view, members), fitCheck(view, nowMs)];
@@ -38,7 +43,11 @@ export function previewReboot(
     .map((node) => {
       const skipped = skipReason(plan, node, false);
       if (skipped !== undefined) return previewOf(node, { skipReason: skipped });
-      const { obstacle: misfit, pinnedServiceIds: pinnedIds = [], warning } = fitOf(node);
+      const {
+        obstacle: misfit,
+        pinnedServiceIds: pinnedIds = [],
+        warning,
+      } = fitOf(node, withFiles.get(node.id));
       const refusal = spec.allowDowntime ? undefined : rebootRefusal(view, node, pinnedIds);
       return previewOf(node, {
         obstacle:
@@ -48,6 +57,21 @@ export function previewReboot(
       });
     })
     .sort((a, b) => (a.hostname < b.hostname ? -1 : 1));
+}
+
+/** Returns the services with data in their containers, by the id of each node that a plan would reboot. */
+export async function presentFiles(
+  { store, clock, getFromNode }: Pick<ControlDeps, 'store' | 'clock' | 'getFromNode'>,
+  spec: MaintenanceSpec,
+  signal?: AbortSignal,
+): Promise<Map<string, string[]>> {
+  if (getFromNode === undefined) return new Map();
+  const plan = MaintenancePlan.fromPartial({ id: 'preview', spec });
+  const limiter = new Limiter(CONCURRENT_NODES);
+  const ask = async (node: Node) =>
+    [node.id, await servicesWithFiles({ store, clock, getFromNode }, node, signal)] as const;
+  const nodes = [...store.all('node')].filter((node) => isAwaiting(plan, node));
+  return new Map(await Promise.all(nodes.map((node) => limiter.run(() => ask(node)))));
 }
 
 /** Asks the nodes that are up what they hold, and whether their unused volumes have changed since their backups. */

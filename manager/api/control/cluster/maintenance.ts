@@ -31,7 +31,12 @@ import {
 import { hostnameOf } from '../../../model/volumes/claims.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
-import { presentContents, previewReboot, previewRemoval } from './maintenance-preview.ts';
+import {
+  presentContents,
+  presentFiles,
+  previewReboot,
+  previewRemoval,
+} from './maintenance-preview.ts';
 
 type Deps = Pick<
   ControlDeps,
@@ -75,7 +80,8 @@ async function previewsOf(
   }
   const spec = checkedSpec(store, given);
   if (spec.kind !== 'reboot') throw invalid('only a reboot or a removal has a preview');
-  return previewReboot(store, members, spec, clock.now());
+  const withFiles = await presentFiles(deps, spec, signal);
+  return previewReboot(store, members, spec, clock.now(), withFiles);
 }
 
 function actionsOf(deps: Deps, cluster: Cluster, request: ChangeMaintenanceRequest): StoreAction[] {

@@ -44,8 +44,9 @@ import { pendingCanaryOf } from '../../../model/services/canary.ts';
 import { rollbackSpec } from '../../../model/services/earlier-spec.ts';
 import { progressAfter, progressAfterUpdate } from '../../../model/services/pre-start.ts';
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
+import { restartsOnNode } from '../../../model/services/restart-request.ts';
 import { replacesTasks } from '../../../model/services/spec-change.ts';
-import { checkVersionGates } from '../../../model/version-gates.ts';
+import { checkFeature, checkVersionGates } from '../../../model/version-gates.ts';
 import { hasDatabaseFiles } from '../../../safety/database-servers.ts';
 import { permittedSpec, type SpecChange } from '../../../safety/start.ts';
 import { unrestoredMount } from '../../../safety/unrestored.ts';
@@ -85,6 +86,8 @@ export type ServiceUpdateOptions = Readonly<{
   confinesLogin?: boolean;
   /** If true, a failed update is tried again even if only the replica count changes, and a port can lose its host address. */
   isDeployment?: boolean;
+  /** If true, a forced update restarts the tasks that can keep their containers. */
+  keepsContainers?: boolean;
   inScope?: InScope;
 }>;
 
@@ -189,17 +192,25 @@ export async function updateService(
     clock.now(),
     { needsTarget: needsRollbackTarget(store, stored), staysPaused },
   );
+  if (options.keepsContainers) checkFeature(store, 'restart-in-place');
+  const isRestart =
+    options.keepsContainers &&
+    restartsOnNode(store, changed) &&
+    stored.spec !== undefined &&
+    isForcedUpdate(stored.spec, counted.spec);
   const updated =
     changed.specVersion === stored.specVersion
       ? changed
-      : {
-          ...changed,
-          // The tasks are replaced now. A service without this marker keeps its tasks in place.
-          automaticRebalancing: true,
-          workingVersion: workingVersionOf(store, stored, clock.now()),
-        };
+      : isRestart
+        ? { ...changed, restartSpecVersion: changed.specVersion }
+        : {
+            ...changed,
+            // The tasks are replaced now. A service without this marker keeps its tasks in place.
+            automaticRebalancing: true,
+            workingVersion: workingVersionOf(store, stored, clock.now()),
+          };
   // Jobs have no rolling updates.
-  if (updated.specVersion !== stored.specVersion && !isJob(validated)) {
+  if (updated.specVersion !== stored.specVersion && !isJob(validated) && !isRestart) {
     checkUpdateCapacity(store, stored, counted.spec, options.rollback);
   }
   const required = checkVersionGates(store, 'service', counted.spec, stored.spec);

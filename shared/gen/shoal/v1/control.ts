@@ -563,7 +563,11 @@ export interface UpdateRequest {
     | VolumeMove
     | undefined;
   /** For cluster volumes, an action to perform instead of changing the spec. `version` is ignored. */
-  volumeAction?: VolumeAction | undefined;
+  volumeAction?:
+    | VolumeAction
+    | undefined;
+  /** For services. If true, a forced update restarts the tasks that can keep their containers, instead of replacing them. */
+  keepContainers?: boolean | undefined;
 }
 
 export interface VolumeAction {
@@ -4999,6 +5003,7 @@ function createBaseUpdateRequest(): UpdateRequest {
     budget: undefined,
     volumeMove: undefined,
     volumeAction: undefined,
+    keepContainers: undefined,
   };
 }
 
@@ -5033,6 +5038,9 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
     }
     if (message.volumeAction !== undefined) {
       VolumeAction.encode(message.volumeAction, writer.uint32(162).fork()).join();
+    }
+    if (message.keepContainers !== undefined) {
+      writer.uint32(168).bool(message.keepContainers);
     }
     return writer;
   },
@@ -5130,6 +5138,14 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
             message.volumeAction = VolumeAction.decode(reader, reader.uint32());
             continue;
           }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.keepContainers = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5163,6 +5179,7 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
     message.volumeAction = (object.volumeAction !== undefined && object.volumeAction !== null)
       ? VolumeAction.fromPartial(object.volumeAction)
       : undefined;
+    message.keepContainers = object.keepContainers ?? undefined;
     return message;
   },
 };

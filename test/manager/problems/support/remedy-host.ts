@@ -90,7 +90,7 @@ export async function remedyHost() {
   const loops = [
     autoscaler.run(stop.signal),
     trackProblems({ ...deps, clock, getFromNode }, stop.signal),
-    runMaintenance(deps, stop.signal),
+    runMaintenance({ ...deps, getFromNode }, stop.signal),
     runBackups(
       {
         ...deps,
