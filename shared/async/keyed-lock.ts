@@ -4,6 +4,11 @@ import { Limiter } from './limiter.ts';
 export class KeyedLock {
   readonly #locks = new Map<string, Limiter>();
 
+  /** Reports whether an operation with this key is running or waiting. */
+  isBusy(key: string): boolean {
+    return this.#locks.get(key)?.busy === true;
+  }
+
   /** Like `Limiter.run`. */
   async run<T>(key: string, work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     const lock = this.#locks.get(key) ?? new Limiter(1);

@@ -43,6 +43,12 @@ export const FIELDS = {
   restarted: {},
   'container-lost': {},
   'host-shutdown': {},
+  /** The task's container starts again `seconds` after its last exit. */
+  restarting: { seconds: 'number' },
+  /** The task stays stopped until the managers release its restart. */
+  'restart-held': {},
+  /** The task has ended, although its policy would restart it, because its container can never start again. */
+  'cannot-restart': { why: 'string' },
   /** `error` is the registry's error. It is absent if the registry has answered that it has no such image. */
   'image-missing': { image: 'string', error: 'string?' },
   'bind-missing': { source: 'string', hint: 'string?' },

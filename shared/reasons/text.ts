@@ -49,6 +49,10 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   restarted: () => 'task: stopped by "docker restart"',
   'container-lost': () => 'its container was lost, so its result is unknown',
   'host-shutdown': () => 'the host was shut down',
+  restarting: ({ seconds }) =>
+    seconds === 0 ? 'restarting' : `restarting ${seconds} s after its last exit`,
+  'restart-held': () => 'stopped until the managers release its restart',
+  'cannot-restart': ({ why }) => `cannot restart its container: ${why}`,
   'image-missing': ({ image, error }) =>
     `No such image: ${image}${error === undefined ? '' : ` (${error})`}`,
   'bind-missing': ({ source, hint = '' }) =>

@@ -204,6 +204,10 @@ export class FakeRuntime implements Runtime {
     this.#change(id, { config: { resources } });
   }
 
+  restoreSecrets(): Promise<void> {
+    return Promise.resolve();
+  }
+
   async configure(id: string, config: ContainerChange): Promise<void> {
     this.#change(id, { config });
   }

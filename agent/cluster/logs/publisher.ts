@@ -10,13 +10,21 @@ import type { Session } from '../session/types.ts';
 import { linesAfter } from './lines-after.ts';
 import { MergedStream } from './merge.ts';
 import { blockMessages, type LineFilter, lineMessages } from './messages.ts';
+import { lastBlocks, type RunTimes, runQuery } from './run-log.ts';
+
+/** The container that has a task's log. `run` is set if the task only records an earlier run of that container. */
+export type LogSource = Readonly<{
+  containerId: string;
+  serviceId: string;
+  run?: RunTimes | undefined;
+}>;
 
 export type LogPublisherDeps = Readonly<{
-  runtime: Pick<ContainerdRuntime, 'logBlocks'>;
+  runtime: Pick<ContainerdRuntime, 'logBlocks' | 'get'>;
   session: Pick<Session, 'publishLogs'>;
   nodeId: string;
   /** Returns the container and service of a task, or undefined if the task has no container. */
-  find(taskId: string): Readonly<{ containerId: string; serviceId: string }> | undefined;
+  find(taskId: string): LogSource | undefined;
   clock: Pick<Clock, 'now'>;
   log: Log;
 }>;
@@ -105,11 +113,24 @@ export class LogPublisher {
     const found = this.#deps.find(taskId);
     if (found === undefined) return;
     const { nodeId, runtime, clock } = this.#deps;
-    const { containerId, serviceId } = found;
+    const { containerId, serviceId, run } = found;
     const seen = subscription.resume?.seen.find((position) => position.taskId === taskId);
     const isUnseen = linesAfter(seen);
     const toMessages = subscription.acceptsBlocks === true ? blockMessages : lineMessages;
     const whole = queryOf(subscription, seen?.at);
+    if (run !== undefined) {
+      const container = await runtime.get(containerId);
+      if (container === undefined) return;
+      const query = runQuery(whole, run, container);
+      const blocks = runtime.logBlocks(containerId, { ...query, tail: -1 }, signal);
+      for await (const { block, skipped } of lastBlocks(blocks, query)) {
+        let matched = 0;
+        const isWanted: LineFilter = (line) =>
+          matchLine(line, query) === 'show' && ++matched > skipped && isUnseen(line);
+        yield toMessages({ nodeId, serviceId, taskId }, block, isWanted);
+      }
+      return;
+    }
     const { followedMs = 0 } = subscription;
     const isLate = followedMs > 0 && whole.tail >= 0;
     for (const query of isLate ? splitAt(whole, clock.now() - followedMs) : [whole]) {

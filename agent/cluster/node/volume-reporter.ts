@@ -1,3 +1,4 @@
+import { aborted } from '../../../shared/async/abort.ts';
 import { KeyedLock } from '../../../shared/async/keyed-lock.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
@@ -17,6 +18,8 @@ type Deps = Readonly<{
   volumes: WriteTracker;
   /** The anonymous volumes of tasks, which the report has only once they are written and kept for their slots. */
   slots?: Readonly<{ keep(): Promise<void>; canKeep(container: Container): boolean }>;
+  /** The files that tasks have written outside their mounts. `report` returns whether it has sent any status. */
+  files?: Readonly<{ canReport(): boolean; report(signal: AbortSignal): Promise<boolean> }>;
   containers(): Promise<readonly Container[]>;
   container(id: string): Promise<Container | undefined>;
   /** Returns the node's description, which includes `fields`. */
@@ -35,6 +38,8 @@ type Deps = Readonly<{
 export const CONFIRM_MS = 3_000;
 /** How long a node stays connected for its stopping containers. The managers allow the same time for a restart of shoald. */
 export const LAST_SESSION_MS = 15_000;
+/** How long a system shutdown waits for the search of the tasks' files. */
+const FILES_MS = 3_000;
 const EXIT_POLL_MS = 100;
 
 /**
@@ -43,7 +48,7 @@ const EXIT_POLL_MS = 100;
  */
 export class VolumeReporter {
   readonly #deps: Deps;
-  /** Keeps the last statuses of a task in order. */
+  /** Keeps the statuses of a task in order while one of them waits for a check. */
   readonly #exits = new KeyedLock();
   /** The volumes that are not reported as unwritten, because nothing will report their next write. */
   readonly #unobserved = new Set<string>();
@@ -70,12 +75,15 @@ export class VolumeReporter {
     return this.#deps.volumes.follow(() => this.#send(session), signal);
   }
 
-  /** Sends the status of a task. An exit is sent after the last writes of the task. */
+  /** Sends the status of a task. An exit is sent after the last writes of the task, also if the task restarts in place. */
   report(session: Session, change: TaskStatusChange): void {
     const { container, volumes, log } = this.#deps;
     const { state = TaskState.NEW, container: { containerId = '' } = {} } = change.status ?? {};
-    const hasEnded = isTerminal(state);
-    if (!hasEnded || containerId === '') session.report(change);
+    const hasEnded =
+      isTerminal(state) || (state === TaskState.READY && change.status?.exits !== undefined);
+    const send = async () => session.report(change);
+    if (!hasEnded || containerId === '')
+      void (this.#exits.isBusy(change.taskId) ? this.#exits.run(change.taskId, send) : send());
     if (containerId === '' || state < TaskState.READY) return;
     // The container of a removed task is gone soon after its exit, so it is looked up at once.
     const checked = container(containerId)
@@ -86,14 +94,27 @@ export class VolumeReporter {
           error: messageOf(error),
         });
       });
-    if (hasEnded)
-      void this.#exits.run(change.taskId, () => checked.then(() => session.report(change)));
+    if (hasEnded) void this.#exits.run(change.taskId, () => checked.then(send));
   }
 
-  /** Checks the unwritten volumes, and waits for a limited time until the managers have stored all writes. */
-  async flush(): Promise<void> {
-    await this.#settle(await this.#writers());
+  /**
+   * Checks the unwritten volumes, and waits for a limited time until the managers have stored all writes. At a system
+   * shutdown, it also reports the tasks with files outside their mounts, so that the managers wait for this node.
+   */
+  async flush(session: Session): Promise<void> {
+    await Promise.all([this.#settle(await this.#writers()), this.#reportFiles(session)]);
     await this.#confirm();
+  }
+
+  async #reportFiles(session: Session): Promise<void> {
+    const { files, isSystemShutdown, clock } = this.#deps;
+    if (!files?.canReport() || !(await isSystemShutdown())) return;
+    const late = new AbortController();
+    const timer = clock.after(FILES_MS, () => late.abort());
+    const reported = files.report(late.signal);
+    const mayHaveReported = await Promise.race([reported, aborted(late.signal).then(() => true)]);
+    timer.cancel();
+    if (mayHaveReported) this.#requestConfirmation(session);
   }
 
   /**

@@ -168,10 +168,9 @@ export type ConfigInputs = Readonly<{
 
 /** Returns the container configuration for a task. Throws ShoalError `invalid-argument` if the spec is invalid. */
 export function containerConfig(inputs: ConfigInputs): ContainerConfig {
-  const { task, containerId, host, image, wiring } = inputs;
+  const { task, containerId, host, image } = inputs;
   const spec = containerSpec(task);
   const context = templateData(task, host);
-  const hostname = hostnameOf(task, host, containerId);
   const own = {
     entrypoint: spec.command,
     cmd: spec.args,
@@ -191,8 +190,6 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       `no command specified: neither the service nor the image ${spec.image} defines one`,
     );
   }
-  const nameservers = ownNameservers(task);
-  const namesInterfaces = interfaceNames(task) !== undefined;
   const limits = task.spec?.resources?.limits;
   const reservations = task.spec?.resources?.reservations;
   return {
@@ -208,7 +205,6 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     groups: spec.groups,
     tty: spec.tty,
     openStdin: spec.openStdin,
-    hostname,
     readOnly: spec.readOnly,
     init: spec.init ?? false,
     stopGraceMs: nsToMs(spec.stopGracePeriodNs ?? DEFAULT_STOP_GRACE_NS),
@@ -223,10 +219,27 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
     },
     capabilityAdd: spec.capabilityAdd,
     capabilityDrop: spec.capabilityDrop,
-    sysctls: { ...wiring?.sysctls, ...spec.sysctls, ...interfaceSysctls(task, wiring) },
     ulimits: spec.ulimits,
     ...priorityOf(task, inputs.nodeBytes ?? 0),
     ...(spec.privileges === undefined ? {} : { security: securityOf(spec.privileges) }),
+    ...networkSettings(inputs),
+    ...devicesOf(task, blockVolumesOf(inputs, context)),
+    ...logOf(task),
+  };
+}
+
+/** Returns the settings that depend on the task's network attachment. */
+export function networkSettings(
+  inputs: Pick<ConfigInputs, 'task' | 'containerId' | 'host' | 'wiring' | 'networkName' | 'names'>,
+): Pick<ContainerConfig, 'hostname' | 'sysctls' | 'network' | 'ports' | 'resolvConf' | 'hosts'> {
+  const { task, containerId, host, wiring } = inputs;
+  const spec = containerSpec(task);
+  const hostname = hostnameOf(task, host, containerId);
+  const nameservers = ownNameservers(task);
+  const namesInterfaces = interfaceNames(task) !== undefined;
+  return {
+    hostname,
+    sysctls: { ...wiring?.sysctls, ...spec.sysctls, ...interfaceSysctls(task, wiring) },
     network: usesHostNetwork(task.spec)
       ? { mode: 'host' }
       : wiring === undefined
@@ -265,8 +278,6 @@ export function containerConfig(inputs: ConfigInputs): ContainerConfig {
       wiring,
       usesHostNetwork(task.spec) ? inputs.names : undefined,
     ),
-    ...devicesOf(task, blockVolumesOf(inputs, context)),
-    ...logOf(task),
   };
 }
 
@@ -356,7 +367,8 @@ export function secretPath(target: string): string {
   return target.startsWith('/') ? target : `/run/secrets/${target}`;
 }
 
-function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): ContainerFile[] {
+/** Returns the task's secrets followed by its configs, as files of its container. */
+export function filesOf(spec: ContainerSpec, contents: readonly FileContent[]): ContainerFile[] {
   const absolute = (name: string) => (name.startsWith('/') ? name : `/${name}`);
   const owner = (id: string | undefined) => Number.parseInt(id || '0', 10) || 0;
   return [

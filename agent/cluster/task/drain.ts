@@ -54,6 +54,11 @@ export class Drain {
     return this.#requestWaitMs;
   }
 
+  /** Call it when a process has started, because each run has its own grace period. */
+  beginRun(): void {
+    this.#requestWaitMs = 0;
+  }
+
   /** Updates the drain state from the latest assignment. */
   set(waitsFor: string | undefined): void {
     if (waitsFor === this.#waitsFor) return;

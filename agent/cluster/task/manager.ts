@@ -20,8 +20,9 @@ import {
 import type { Container } from '../../containers/runtime/types.ts';
 import type { SilentHosts } from '../../network/model/paths.ts';
 import type { MeasuredTask } from '../load-metrics/types.ts';
+import type { LogSource } from '../logs/publisher.ts';
 import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
-import { type Assigned, AssignmentSet, viewUpdateOf } from './assignment-set.ts';
+import { type Assigned, AssignmentSet, valueOfKind, viewUpdateOf } from './assignment-set.ts';
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { keepableVolumes } from './kept-volumes.ts';
@@ -245,6 +246,22 @@ export class TaskManager {
     await Promise.all([...this.#runners.values()].map((runner) => runner.keepVolumes()));
   }
 
+  /** Whether a running task would start again after a reboot. */
+  get hasRestartingTasks(): boolean {
+    return this.#runners.values().some((runner) => runner.restartsAfterReboot);
+  }
+
+  /** Calls `TaskRunner.reportHostShutdown` for each task. Returns whether any task has reported files. */
+  async reportHostShutdown(signal: AbortSignal): Promise<boolean> {
+    const runners = [...this.#runners.values()];
+    return (await Promise.all(runners.map((one) => one.reportHostShutdown(signal)))).includes(true);
+  }
+
+  /** Calls `TaskRunner.close` for each task. */
+  endRestarts(): void {
+    for (const runner of this.#runners.values()) runner.close();
+  }
+
   /** Reports whether a container has an anonymous volume that its slot keeps once it is written. */
   canKeepVolumes({ config }: Container): boolean {
     const task = this.task(config.labels[TASK_ID_LABEL] ?? '');
@@ -300,8 +317,14 @@ export class TaskManager {
     return this.#runners.get(taskId)?.task;
   }
 
-  containerOf(taskId: string): string | undefined {
-    return this.#runners.get(taskId)?.containerId;
+  /** Returns the container with a task's log. For the record of an earlier run, it also returns the times of that run. */
+  logSourceOf(taskId: string): LogSource | undefined {
+    const { exitOf, status } = valueOfKind('task', this.#set.item(`task/${taskId}`)) ?? {};
+    const { containerId, task } = this.#runners.get(exitOf ?? taskId) ?? {};
+    if (containerId === undefined || task === undefined) return undefined;
+    const { atMs = 0, startedAtMs = atMs } = status ?? {};
+    const run = exitOf === undefined ? undefined : { startedAtMs, atMs };
+    return { containerId, serviceId: task.serviceId, run };
   }
 
   /** Reports whether an assigned task mounts a volume or a host path. */

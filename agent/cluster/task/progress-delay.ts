@@ -54,7 +54,8 @@ export class ProgressDelay {
     this.#send(taskId, status);
   }
 
-  #isInBurst({ serviceId }: Task, { state, healthy }: TaskStatus): boolean {
+  #isInBurst({ serviceId }: Task, { state, healthy, hasFiles }: TaskStatus): boolean {
+    if (hasFiles) return false;
     return (
       state === TaskState.RUNNING && healthy && this.#startingTasks(serviceId) >= BURST.minTasks
     );
@@ -78,10 +79,12 @@ export class ProgressDelay {
 
 /**
  * Reports whether a status only shows progress. For some tasks, the managers act on STARTING. They keep a slot on the
- * node where its volumes were used, and they do not cancel a surplus job task that has started.
+ * node where its volumes were used, and they do not cancel a surplus job task that has started. In a later run,
+ * READY reports the exit of the previous one.
  */
-function canWait(task: Task, { state, err }: TaskStatus): boolean {
+function canWait(task: Task, { state, err, restarts = 0 }: TaskStatus): boolean {
   if (err !== '' || state > TaskState.STARTING) return false;
+  if (restarts > 0) return state === TaskState.STARTING;
   if (state < TaskState.STARTING) return true;
   return task.jobIteration === undefined && !task.spec?.container?.mounts.length;
 }

@@ -2,15 +2,19 @@ import { aborted } from '../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { type ErrorCode, isShoalError, ShoalError } from '../../../shared/errors.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { errorReason } from '../../../shared/reasons/error.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
+import { survivesReboot } from '../../containers/runtime/record.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import { Drain } from './drain.ts';
 import type { StoppingTask } from './predecessors.ts';
+import type { RunEnd } from './restart-decision.ts';
 import {
+  canRestartAfter,
   type Report,
   type Result,
   type RunnerEvent,
@@ -20,6 +24,7 @@ import {
 } from './state-machine.ts';
 import { TaskContainer, type TaskContainerDeps } from './task-container.ts';
 import { TaskProcess, type TaskProcessDeps } from './task-process.ts';
+import { TaskRuns } from './task-runs.ts';
 
 /** The runner's dependencies on the rest of the agent. */
 export type RunnerDeps = TaskContainerDeps &
@@ -30,6 +35,15 @@ export type RunnerDeps = TaskContainerDeps &
     formerWriters?(task: Task): readonly Promise<void>[];
     /** Returns a promise for each task that has to release a port before the task can publish it. */
     formerListeners?(task: Task): readonly Promise<void>[];
+    /**
+     * Reports whether a container has written data outside its mounts since `readyAtMs`. Returns undefined if the search was
+     * incomplete. Never rejects.
+     */
+    hasFiles?(
+      containerId: string,
+      readyAtMs: number,
+      signal: AbortSignal,
+    ): Promise<boolean | undefined>;
     /**
      * Resolves when a task whose container last ran before the host's boot is allowed to start. `note` receives the reason
      * for the wait. Rejects if `signal` aborts. The result is `leaderless` if no leader has confirmed the assignment, and a
@@ -58,19 +72,27 @@ const TEMPORARY: readonly ErrorCode[] = [
   'unknown-outcome',
   'cancelled',
 ];
+const WITHOUT_PROCESS: readonly RunnerState['phase'][] = ['restarting', 'ready'];
+/** The exit code of a container that was running when its host lost power. */
+const LOST_EXIT_CODE = 137;
+const NOT_ON_DISK: Reason = {
+  code: 'cannot-restart',
+  why: 'the host went down before the container was written to disk',
+};
 const UNKNOWN_STATE_POLL_MS = 250;
 const AWAITS_PORT = 'waiting for an earlier task to release its port';
 
 /**
  * Runs one task from assignment to removal by executing the state machine in `state-machine.ts`. The runner performs the
  * operation of the current phase, passes the result to `step`, and sends the resulting reports. It never starts a
- * second container for a task. If it is given a container from an earlier agent process, it resumes from that
+ * second container for a task, but it starts the same one again if the task restarts in place. If it is given a container from an earlier agent process, it resumes from that
  * container's state.
  */
 export class TaskRunner {
   readonly #deps: RunnerDeps;
   readonly #container: TaskContainer;
   readonly #drain: Drain;
+  readonly #runs: TaskRuns;
   readonly #stop = new AbortController();
   readonly #removal = new AbortController();
   readonly #released = Promise.withResolvers<void>();
@@ -78,10 +100,14 @@ export class TaskRunner {
   #task: Task;
   #existing: Container | undefined;
   #process: TaskProcess | undefined;
+  /** Whether a user is stopping the process with `docker restart`. */
   #isRestart = false;
-  #lastReport:
-    | Readonly<{ report: Report; portProblem: string; importing: boolean; atMs: number }>
-    | undefined;
+  /** Aborts when the process has to stop for a restart request of the managers. */
+  #restartRequest = new AbortController();
+  /** The result of the search for written files while the task has no process, or while its host shuts down. */
+  #hasFiles: boolean | undefined;
+  #isClosed = false;
+  #lastReport: Readonly<{ report: Report; portProblem: string; status: TaskStatus }> | undefined;
   #onUpdate: () => void = () => undefined;
   /** Resolves when the task has been removed and its resources have been released. */
   readonly done: Promise<void>;
@@ -97,6 +123,12 @@ export class TaskRunner {
     this.#existing = existing;
     this.#container = new TaskContainer(deps, () => this.#task, existing, this.#stop.signal);
     this.#drain = new Drain(deps);
+    this.#runs = new TaskRuns(
+      deps,
+      () => this.#task,
+      () => this.#container.id,
+      existing,
+    );
     this.update(task, drainWaitsFor);
     this.done = this.#run();
   }
@@ -122,8 +154,8 @@ export class TaskRunner {
   /** Describes the task from the request to stop it until its process has exited and its networks are detached. */
   get stopping(): StoppingTask | undefined {
     const { phase } = this.#state;
-    if (phase !== 'detaching' && !(this.#stop.signal.aborted && WITH_PROCESS.includes(phase)))
-      return undefined;
+    const isActive = phase === 'restarting' || WITH_PROCESS.includes(phase);
+    if (phase !== 'detaching' && !(this.#stop.signal.aborted && isActive)) return undefined;
     return {
       task: this.#task,
       isRemoved: this.#removal.signal.aborted,
@@ -132,7 +164,7 @@ export class TaskRunner {
   }
 
   /**
-   * Applies a newer version of the task, of which only the desired state and some labels matter. If `drainWaitsFor` is set, some hosts
+   * Applies a newer version of the task, of which only the desired state, the restart fields and some labels matter. If `drainWaitsFor` is set, some hosts
    * may still send the task new connections. A stop then waits, for a limited time, for an update that clears it.
    */
   update(task: Task, drainWaitsFor?: string): void {
@@ -144,12 +176,14 @@ export class TaskRunner {
       this.#stop.abort(new ShoalError('cancelled', 'the task is being stopped'));
     }
     if (task.desiredState === TaskState.REMOVE) this.#removal.abort();
+    this.#followRequest();
+    this.#runs.taskChanged();
     this.#onUpdate();
   }
 
   /**
-   * Records that a user is about to stop the container in order to restart it, so that the managers replace the task.
-   * Throws ShoalError `failed-precondition` if they would not.
+   * Records that a user is about to stop the container in order to restart it, so that the task restarts or is replaced.
+   * Throws ShoalError `failed-precondition` if neither would happen.
    */
   expectRestart(): void {
     const refuse = (why: string) =>
@@ -159,7 +193,7 @@ export class TaskRunner {
       );
     if (this.#state.phase !== 'running' || this.#stop.signal.aborted)
       throw refuse('its task is not running');
-    if (this.#task.spec?.restart?.condition === 'none')
+    if (this.#task.spec?.restart?.condition === 'none' && !this.#task.restartsInPlace)
       throw refuse('its service has the restart condition "none"');
     this.#isRestart = true;
   }
@@ -167,6 +201,26 @@ export class TaskRunner {
   /** Keeps the anonymous volumes to which the task's process has written so far. */
   async keepVolumes(): Promise<void> {
     if (WITH_PROCESS.includes(this.#state.phase)) await this.#container.keepVolumes();
+  }
+
+  /** Whether the task has a process, and would start again after a reboot. */
+  get restartsAfterReboot(): boolean {
+    return this.isStarted && !this.#stop.signal.aborted && this.#runs.allowsRestart('host');
+  }
+
+  /** Reports that the host is shutting down, if the task has files that a replacement would lack. Returns whether it has. */
+  async reportHostShutdown(signal: AbortSignal): Promise<boolean> {
+    const process = this.#process;
+    if (!this.restartsAfterReboot || !(await this.#searchFiles(signal))) return false;
+    if (this.#process !== process || !this.restartsAfterReboot || !this.#lastReport) return false;
+    this.#hasFiles = true;
+    this.#report(this.#lastReport.report);
+    return true;
+  }
+
+  /** Keeps the runner from restarting its container, because the agent is stopping and the next one adopts it. */
+  close(): void {
+    this.#isClosed = true;
   }
 
   /** Stops the task and removes its container, because it is no longer assigned to this node. */
@@ -195,15 +249,106 @@ export class TaskRunner {
       // The last writes are kept before the exit is reported, because the managers then start the next task.
       const hasEnded = result.kind === 'exited' || result.kind === 'failed';
       if (hasEnded && this.#process && this.#deps.slotVolumes) await this.#container.keepVolumes();
+      if (this.#isClosed && this.#task.restartsInPlace && !this.#stop.signal.aborted) return;
       this.#dispatch(result);
     }
   }
 
   #dispatch(event: RunnerEvent): void {
-    const { state, reports } = step(this.#state, event, this.#stop.signal.aborted);
+    const before = this.#state;
+    const isStopping = event.kind === 'failed' ? this.#stop.signal.aborted : this.#isStopping;
+    const { state, reports } = step(before, event, isStopping);
     this.#state = state;
-    if (state.phase === 'retained') this.#released.resolve();
-    for (const report of reports) this.#report(report);
+    const last = reports.at(-1);
+    if (last && canRestartAfter(before, event)) this.#endRun(last, event);
+    else for (const report of reports) this.#report(report);
+    const { phase } = this.#state;
+    if (phase === 'detaching' || phase === 'retained') this.#runs.end();
+    if (phase === 'retained') this.#released.resolve();
+  }
+
+  /** Whether the process is being stopped, for good or for a restart request. */
+  get #isStopping(): boolean {
+    return this.#stop.signal.aborted || this.#restartRequest.signal.aborted;
+  }
+
+  /** Begins the next run if the restart policy calls for one. Otherwise, it reports the terminal status `last`. */
+  #endRun(last: Report, event: RunnerEvent): void {
+    const runs = this.#runs;
+    const cause = this.#causeOf(last, event);
+    const isWanted = !this.#stop.signal.aborted && !isTerminal(this.#task.status?.state ?? 0);
+    const adopted = this.#existing;
+    const canBeDamaged =
+      adopted !== undefined &&
+      this.#container.isFromEarlierBoot &&
+      !survivesReboot(adopted.config) &&
+      !adopted.state.isHostShutdown;
+    if (isWanted && canBeDamaged && runs.allowsRestart(cause)) {
+      this.#report({ ...last, state: TaskState.FAILED, error: NOT_ON_DISK });
+    } else if (isWanted && runs.endRun(this.#statusOf(last), cause)) {
+      this.#state = { phase: 'restarting' };
+      this.#existing = undefined;
+      this.#process = undefined;
+      this.#isRestart = false;
+      this.#restartRequest = new AbortController();
+    } else this.#report(last);
+  }
+
+  #causeOf(last: Report, event: RunnerEvent): RunEnd['cause'] {
+    if (event.kind !== 'exited') return 'failure';
+    if (this.#isRestart || this.#restartRequest.signal.aborted || this.#runs.mustStop)
+      return 'request';
+    const { exitCode, isHostShutdown } = event.outcome;
+    const isPowerLoss = this.#container.isFromEarlierBoot && exitCode === LOST_EXIT_CODE;
+    if (isHostShutdown || isPowerLoss) return 'host';
+    return last.state === TaskState.COMPLETE ? 'success' : 'failure';
+  }
+
+  /** Applies the managers' restart request, and repeats the last status if its run number or its reason is outdated. */
+  #followRequest(): void {
+    const [runs, last, { phase }] = [this.#runs, this.#lastReport, this.#state];
+    if (phase === 'running' && runs.mustStop && this.#existing?.state.status !== 'exited')
+      this.#restartRequest.abort(new ShoalError('cancelled', 'the task is being restarted'));
+    if (WITHOUT_PROCESS.includes(phase)) runs.acceptRequest();
+    if (last === undefined) return;
+    const { report, status } = last;
+    const isWaiting = phase === 'restarting' && report.state === TaskState.READY;
+    const message = isWaiting ? runs.waitReason : report.message;
+    if ((status.restarts ?? 0) !== runs.restarts || !sameValue(message, report.message))
+      this.#report({ ...report, message });
+  }
+
+  /** Reports the end of the last run, and prepares the next one. */
+  async #awaitRestart(): Promise<void> {
+    const [runs, container, { signal }] = [this.#runs, this.#container, this.#stop];
+    const report = (error?: Reason) =>
+      this.#report({ state: TaskState.READY, message: runs.waitReason, ...(error && { error }) });
+    const onSlow = (steps: string) => report({ code: 'preparation-slow', steps });
+    this.#existing = undefined;
+    runs.acceptRequest();
+    this.#hasFiles = runs.keepsFailing && runs.firstReadyAtMs === undefined ? false : undefined;
+    report();
+    await container.releaseRun();
+    if (runs.keepsFailing && this.#hasFiles === undefined) {
+      this.#hasFiles = await this.#searchFiles(signal);
+      if (this.#hasFiles !== undefined) report();
+    }
+    if (container.isFromEarlierBoot) {
+      const admission = await this.#deps.untilAdmitted?.(() => this.#task, report, signal);
+      if (admission === 'leaderless') runs.releaseHold();
+      if (this.#lastReport?.report.error) report();
+    }
+    await this.#waitForFormerListeners(onSlow);
+    await Promise.all([container.attachEarly(), runs.untilDue(signal)]);
+    signal.throwIfAborted();
+    await container.prepareRestart(onSlow);
+  }
+
+  /** A task that has never been ready has written nothing that a new container would not write again. */
+  async #searchFiles(signal: AbortSignal): Promise<boolean | undefined> {
+    const readyAtMs = this.#runs.firstReadyAtMs;
+    if (readyAtMs === undefined) return false;
+    return this.#deps.hasFiles?.(required(this.#container.id), readyAtMs, signal);
   }
 
   /**
@@ -216,6 +361,7 @@ export class TaskRunner {
       kind: 'inspected',
       container: this.#existing?.state,
       isTerminal: isTerminal(observed),
+      isRestarting: this.#runs.wasWaiting,
       // The managers let a step run only after it was reported as READY.
       mayHaveRun: isPreStart(this.#task) && this.#task.desiredState === TaskState.RUNNING,
     };
@@ -226,25 +372,30 @@ export class TaskRunner {
     const container = this.#container;
     switch (state.phase) {
       case 'preparing': {
-        const listeners = this.#deps.formerListeners?.(this.#task) ?? [];
-        if (listeners.length > 0) {
-          this.#dispatch({ kind: 'preparation-slow', steps: AWAITS_PORT });
-          await this.#waitForAll(listeners);
-          this.#stop.signal.throwIfAborted();
-        }
-        await container.prepare((steps) => this.#dispatch({ kind: 'preparation-slow', steps }));
+        const onSlow = (steps: string) => this.#dispatch({ kind: 'preparation-slow', steps });
+        await this.#waitForFormerListeners(onSlow);
+        await container.prepare(onSlow);
         return DONE;
       }
+      case 'restarting':
+        await this.#awaitRestart();
+        return DONE;
       case 'reattaching':
         await container.reattach();
         return DONE;
       case 'ready':
+        this.#followRequest();
         await this.#waitForStartOrStop();
         await this.#waitForFormerWriters();
+        this.#hasFiles = undefined;
         return DONE;
       case 'starting': {
-        await container.waitForVolumes(required(container.id));
-        const { pid } = await this.#deps.runtime.start(required(container.id), this.#stop.signal);
+        await this.#runs.save();
+        const { pid, startedAtMs } = await container.start(
+          required(container.id),
+          this.#runs.record,
+        );
+        this.#runs.started(startedAtMs);
         return { kind: 'started', pid };
       }
       case 'running': {
@@ -275,11 +426,20 @@ export class TaskRunner {
   }
 
   async #waitForStartOrStop(): Promise<void> {
-    while (this.#task.desiredState < TaskState.RUNNING && !this.#stop.signal.aborted) {
+    const mustWait = () => this.#task.desiredState < TaskState.RUNNING || this.#runs.isHeld;
+    while (mustWait() && !this.#stop.signal.aborted) {
       await new Promise<void>((resolve) => {
         this.#onUpdate = resolve;
       });
     }
+  }
+
+  async #waitForFormerListeners(onSlow: (steps: string) => void): Promise<void> {
+    const listeners = this.#deps.formerListeners?.(this.#task) ?? [];
+    if (listeners.length === 0) return;
+    onSlow(AWAITS_PORT);
+    await this.#waitForAll(listeners);
+    this.#stop.signal.throwIfAborted();
   }
 
   async #waitForFormerWriters(): Promise<void> {
@@ -297,12 +457,20 @@ export class TaskRunner {
     const adopted = this.#existing?.state;
     const wasStarted = adopted !== undefined && adopted.status !== 'created';
     const uptimeMs = wasStarted ? Math.max(0, this.#deps.clock.now() - adopted.startedAtMs) : 0;
-    this.#process = new TaskProcess(this.#deps, {
+    if (wasStarted) this.#runs.started(adopted.startedAtMs);
+    this.#drain.beginRun();
+    this.#followRequest();
+    const process: TaskProcess = new TaskProcess(this.#deps, {
       containerId: required(this.#container.id),
       pid,
       task: () => this.#task,
+      restarts: this.#runs.restarts,
       drain: this.#drain,
-      onProgress: (event) => this.#dispatch(event),
+      onProgress: (event) => {
+        if (this.#process !== process) return;
+        if (event.kind === 'healthy') this.#runs.becameReady();
+        this.#dispatch(event);
+      },
       onPortsChanged: () => this.#reportPorts(),
       onListenersChanged: () => this.#reportListeners(),
       onDiagnosis: () => this.#reportDiagnosis(),
@@ -310,7 +478,9 @@ export class TaskRunner {
       onSlowStop: (graceMs) => this.#reportSlowStop(graceMs),
       removal: this.#removal.signal,
     });
-    return this.#process.monitor(uptimeMs, this.#stop.signal);
+    this.#process = process;
+    const stop = AbortSignal.any([this.#stop.signal, this.#restartRequest.signal]);
+    return process.monitor(uptimeMs, stop);
   }
 
   /** Repeats the last status with the new ports. A task that is just opening its ports soon reports that it is healthy. */
@@ -330,7 +500,7 @@ export class TaskRunner {
   /** Repeats the last status with the new diagnosis, unless the error of that status cannot include it. */
   #reportDiagnosis(): void {
     const last = this.#lastReport?.report;
-    if (last === undefined || !this.isStarted || this.#stop.signal.aborted) return;
+    if (last === undefined || !this.isStarted || this.#isStopping) return;
     if (last.error === undefined || last.error.code === 'initializing') this.#report(last);
   }
 
@@ -349,12 +519,12 @@ export class TaskRunner {
   /** Repeats a status that has reported an import. A task that is being stopped soon reports its end instead. */
   #reportImportEnd(): void {
     const last = this.#lastReport;
-    if (last?.importing && this.isStarted && !this.#stop.signal.aborted) this.#report(last.report);
+    if (last?.status.importing && this.isStarted && !this.#isStopping) this.#report(last.report);
   }
 
   /** Repeats the last status of a task that the managers wait for, with the reason for the wait. */
   #reportSlowStop(graceMs: number): void {
-    if (this.#lastReport === undefined || !this.#stop.signal.aborted) return;
+    if (this.#lastReport === undefined || !this.#isStopping) return;
     const { error: _, ...last } = this.#lastReport.report;
     this.#report({ ...last, message: { code: 'stop-slow', seconds: Math.round(graceMs / 1000) } });
   }
@@ -366,7 +536,7 @@ export class TaskRunner {
   #reportTime(state: TaskState): number {
     const [last, stored] = [this.#lastReport, this.#task.status];
     const previousMs = Math.max(
-      last?.report.state === state ? last.atMs : 0,
+      last?.report.state === state ? last.status.atMs : 0,
       stored?.state === state ? stored.atMs : 0,
     );
     const nowMs = this.#deps.clock.now();
@@ -374,6 +544,24 @@ export class TaskRunner {
   }
 
   #report(report: Report): void {
+    const status = this.#statusOf(report);
+    this.#lastReport = { report, portProblem: this.#portProblem(status.state), status };
+    this.#deps.report(this.#task.id, { ...status, ...this.#filesFields(status.state) });
+  }
+
+  /** A task with a process reports its files only when the host shuts down. */
+  #filesFields(state: TaskState): Partial<TaskStatus> {
+    const hasFiles = this.#hasFiles;
+    if (hasFiles === undefined || isTerminal(state)) return {};
+    if (state === TaskState.READY) return { hasFiles };
+    return { hasFiles, ...statusTexts({ message: { code: 'host-shutdown' } }) };
+  }
+
+  #portProblem(state: TaskState): string {
+    return state === TaskState.RUNNING ? (this.#process?.portFinding?.problem ?? '') : '';
+  }
+
+  #statusOf(report: Report): TaskStatus {
     const {
       state,
       message,
@@ -383,18 +571,18 @@ export class TaskRunner {
       healthy = false,
     } = this.#diagnosed(report);
     const finding = this.#process?.portFinding;
-    const portProblem = state === TaskState.RUNNING ? (finding?.problem ?? '') : '';
+    const portProblem = this.#portProblem(state);
     const error: Reason | undefined =
       own ?? (portProblem ? { code: 'port-closed', text: portProblem } : undefined);
     const atMs = this.#reportTime(state);
     const importing = !isTerminal(state) && this.#process?.isImporting === true;
     const interrupted = this.#process?.interruptedWrites ?? [];
     const listeners = this.#process?.listeners;
-    this.#lastReport = { report, portProblem, importing, atMs };
     const { id, hostname, ports, keptFiles } = this.#container;
-    this.#deps.report(this.#task.id, {
+    return {
       atMs,
       state,
+      ...this.#runs.statusFields,
       ...statusTexts({ message, ...(error && { error }) }),
       container: id === undefined ? undefined : { containerId: id, pid, exitCode, hostname },
       ports: [...ports],
@@ -408,7 +596,7 @@ export class TaskRunner {
       ...(finding?.kind === 'route' && { closedPorts: finding.closed }),
       ...(finding?.kind === 'published' &&
         state === TaskState.RUNNING && { closedTargets: finding.closed }),
-    });
+    };
   }
 }
 

@@ -19,7 +19,7 @@ type StopCause = Readonly<{
 
 /**
  * The progress of a task on this node. Each phase has one operation, which `TaskRunner` performs. A task moves down
- * this list, can skip phases, and never returns to an earlier one.
+ * this list, and can skip phases. Only a task that restarts in place returns to an earlier one, which is `restarting`.
  */
 export type RunnerState = Readonly<
   /** Determines whether an earlier agent process left a container. */
@@ -28,6 +28,8 @@ export type RunnerState = Readonly<
   | { phase: 'preparing' }
   /** Attaches the networks of an adopted container that was never started, because they may be incomplete. */
   | { phase: 'reattaching' }
+  /** Releases the resources of the last run, waits for the restart delay, and acquires those of the next run. */
+  | { phase: 'restarting' }
   /** Waits until the desired state is RUNNING. */
   | { phase: 'ready' }
   /** Starts the process. */
@@ -58,6 +60,8 @@ export type Result = Readonly<
       isTerminal: boolean;
       /** Whether the task is a `pre_start` step whose container was created, and may have run. */
       mayHaveRun?: boolean;
+      /** Whether the container's exit has been recorded, and another run follows. */
+      isRestarting?: boolean;
     }
   | { kind: 'done' }
   | { kind: 'started'; pid: number }
@@ -122,7 +126,8 @@ const MAX_SUMMARY_CHARS = 300;
 
 /**
  * Returns a task's next state and the statuses to report, in order. `isStopRequested` is true from the moment that the
- * desired state is past RUNNING or the task is unassigned. Throws if the phase's operation cannot have the given result.
+ * desired state is past RUNNING, the task is unassigned, or its process has to stop for a restart request.
+ * Throws if the phase's operation cannot have the given result.
  */
 export function step(state: RunnerState, event: RunnerEvent, isStopRequested: boolean): Transition {
   // A stop cancels the operation in progress, so an error after a stop request is not a failure of the task.
@@ -136,6 +141,7 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
       // After a long outage, the managers may regard a task as terminal while it still runs here. It must be stopped.
       const hasProcess = container?.status === 'running' || container?.status === 'paused';
       if (isTerminal && !hasProcess) return transitionTo({ phase: 'retained' });
+      if (event.isRestarting) return transitionTo({ phase: 'restarting' });
       if (container?.status === 'created') return transitionTo({ phase: 'reattaching' });
       if (container)
         return transitionTo({ phase: 'running', pid: container.pid, isReported: false });
@@ -157,6 +163,11 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
     case 'reattaching':
       if (event.kind === 'done') return transitionTo({ phase: 'ready' }, READY);
       if (event.kind === 'failed') return fail(REJECTED, event.error);
+      break;
+
+    case 'restarting':
+      if (event.kind === 'done') return transitionTo({ phase: 'ready' });
+      if (event.kind === 'failed') return fail(FAILED, event.error);
       break;
 
     case 'ready':
@@ -242,6 +253,15 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
     'internal',
     `unexpected event ${JSON.stringify(event)} in task phase "${state.phase}"`,
   );
+}
+
+/**
+ * Reports whether the restart policy applies to the terminal status that `step` returns for this event. It does not if the
+ * process can still be running, or if the container can never start again.
+ */
+export function canRestartAfter({ phase }: RunnerState, event: RunnerEvent): boolean {
+  if (event.kind !== 'failed') return event.kind === 'exited';
+  return (phase === 'restarting' || phase === 'starting') && event.error.code !== 'cannot-restart';
 }
 
 function transitionTo(state: RunnerState, ...reports: Report[]): Transition {

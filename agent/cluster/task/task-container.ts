@@ -13,6 +13,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
+import { ReasonError } from '../../../shared/reasons/error.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import type { HostNameFiles } from '../../containers/common/name-files.ts';
 import {
@@ -26,8 +27,10 @@ import {
   specOf,
 } from '../../containers/common/task-template.ts';
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
+import type { RunRecord } from '../../containers/runtime/run-record.ts';
 import type {
   Container,
+  ContainerChange,
   ContainerConfig,
   ContainerPriority,
   Runtime,
@@ -45,10 +48,12 @@ import {
   attachTask,
   boundPorts,
   detachTask,
+  nodeLocalAttachment,
 } from './attach.ts';
 import {
   containerConfig,
   containerSpec,
+  networkSettings,
   type VolumeMount,
   type VolumeRequest,
   volumeRequests,
@@ -58,6 +63,7 @@ import { withContainerOptions } from './container-options.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
 import { canInitializeData, type IsEmpty, newDataPaths } from './import-watch.ts';
 import { keepableVolumes } from './kept-volumes.ts';
+import { isInMemory, memoryFiles } from './memory-files.ts';
 import { type Note, Preparation } from './preparation.ts';
 import { priorityOf } from './priority.ts';
 import {
@@ -67,6 +73,7 @@ import {
   type SharedNetworkDeps,
 } from './shared-network.ts';
 import { splitShipped } from './shipped-secrets.ts';
+import { FIRST_RUN } from './task-runs.ts';
 
 export type TaskContainerDeps = Readonly<{
   runtime: Runtime;
@@ -80,6 +87,7 @@ export type TaskContainerDeps = Readonly<{
   volumeCopies?: Readonly<{
     use(use: LocalVolumeUse, request: VolumeRequest): Promise<VolumeMount>;
     setAsideIfOutdated?(name: string): Promise<void>;
+    restartProblem?(name: string, use?: LocalVolumeUse): Promise<string | undefined>;
   }>;
   /** Keeps written anonymous volumes for their slot. If omitted, they are deleted with their task. */
   slotVolumes?: Readonly<{
@@ -103,6 +111,10 @@ export type TaskContainerDeps = Readonly<{
   /** Unpacks the files that a stack ships in secrets. */
   shipped?: ShippedFiles;
   isEmpty: IsEmpty;
+  /** Identifies the current boot of the host. If omitted, all containers are from this boot. */
+  bootId?: string;
+  /** Resets the TCP connections in the network namespace at `path`. Never rejects. */
+  resetConnections?(path: string): Promise<void>;
   health: HealthStore;
   host: HostFacts;
   /** Returns the node's memory for containers, if it is known. */
@@ -143,6 +155,12 @@ export class TaskContainer {
   #attachedId: string | undefined;
   /** The id of the container that holds cluster volumes. */
   #holderId: string | undefined;
+  /** The boot in which the container's files in memory were written. */
+  #bootId: string | undefined;
+  /** The attachment for the next run. `networking` is undefined for a task without a namespace of its own. */
+  #next: Readonly<{ networking: TaskNetworking | undefined }> | undefined;
+  /** The settings of the next run. */
+  #change: ContainerChange | undefined;
 
   /** `task` returns the latest version of the task, and `stop` cancels the preparation. */
   constructor(
@@ -155,6 +173,7 @@ export class TaskContainer {
     this.#task = task;
     this.#stop = stop;
     this.#adopted = existing?.config;
+    this.#bootId = existing?.config.bootId ?? deps.bootId;
     if (existing === undefined) return;
     const { config, state } = existing;
     this.#id = config.id;
@@ -182,6 +201,10 @@ export class TaskContainer {
   /** The host ports that are bound for the task. */
   get ports(): readonly PortConfig[] {
     return this.#ports;
+  }
+
+  get isFromEarlierBoot(): boolean {
+    return this.#deps.bootId !== undefined && this.#bootId !== this.#deps.bootId;
   }
 
   /** Creates the container and everything that it needs. `onSlow` receives the steps that are delaying it. */
@@ -230,24 +253,25 @@ export class TaskContainer {
       const files = await steps.during('fetching secrets and configs', (note) => this.#files(note));
       const clusterVolumes = await this.#clusterVolumes(id, steps);
       const plain = containerConfig({
+        ...(await this.#networkInputs(id, networking)),
         task,
-        containerId: id,
         nowMs: deps.clock.now(),
-        host: deps.host,
         image,
-        wiring: networking,
         volumes,
         clusterVolumes,
         files,
-        networkName: (networkId) => deps.network(networkId)?.spec?.name ?? networkId,
-        names: await deps.hostNames(),
         nodeBytes: deps.nodeBytes?.(),
       });
       const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
       const packed = (await deps.driverTasks?.prepare(task, own)) ?? own;
       const { config: unpacked, contents } = await this.#unpack(packed, files, steps);
       const paths = canInitializeData(task) ? await newDataPaths(task, unpacked, deps.isEmpty) : [];
-      const config = paths.length > 0 ? { ...unpacked, newDataPaths: paths } : unpacked;
+      const config = {
+        ...unpacked,
+        ...(paths.length > 0 && { newDataPaths: paths }),
+        ...(deps.bootId !== undefined && { bootId: deps.bootId }),
+        ...(task.restartsInPlace && { runs: FIRST_RUN }),
+      };
       signal.throwIfAborted();
       this.#id = id;
       this.#hostname = config.hostname;
@@ -262,6 +286,70 @@ export class TaskContainer {
     } finally {
       deps.volumeClaims.release(id);
       void deps.shipped?.release(id);
+      steps.end();
+    }
+  }
+
+  /** Starts the process. A restart stores `runs` before that. */
+  async start(id: string, runs: RunRecord): Promise<{ pid: number; startedAtMs: number }> {
+    await this.waitForVolumes(id);
+    const { runtime } = this.#deps;
+    const change = this.#change;
+    if (change === undefined) return runtime.start(id, this.#stop);
+    await this.#checkVolumes();
+    return this.#retry(() => runtime.start(id, this.#stop, { ...change, runs }));
+  }
+
+  /**
+   * Releases what the last run has used. The next run gets a new network namespace, as in Docker, because the sockets and
+   * interfaces in the old one can keep a process from starting.
+   */
+  async releaseRun(): Promise<void> {
+    const { network, networkOwnerId } = await this.#config();
+    // A closed socket that still has unsent data would lose its link before its FIN, and the peer would wait forever.
+    if (network.mode === 'netns' && networkOwnerId === undefined && !this.isFromEarlierBoot)
+      await this.#deps.resetConnections?.(network.path);
+    this.#next = undefined;
+    await Promise.all([this.#releaseStorage(), this.#detachNetworks()]);
+  }
+
+  /**
+   * Attaches the networks for the next run during the restart delay, so that connections are refused instead of timing out.
+   * Never rejects, because `prepareRestart` tries again.
+   */
+  async attachEarly(): Promise<void> {
+    await this.#attachAgain().catch(() => undefined);
+  }
+
+  /** Provides everything that the next run of the existing container needs. `onSlow` is as for `prepare`. */
+  async prepareRestart(onSlow: (steps: string) => void): Promise<void> {
+    const deps = this.#deps;
+    const steps = new Preparation(deps.clock, onSlow);
+    try {
+      const config = await this.#config();
+      const networking = await steps.during('attaching networks', (note) =>
+        this.#retry(() => this.#attachAgain(), note),
+      );
+      if (this.isFromEarlierBoot) await this.#restoreFiles(config, steps);
+      await this.#clusterVolumes(config.id, steps);
+      await deps.driverTasks?.prepare(this.#task(), config);
+      const own = networkSettings(await this.#networkInputs(config.id, networking));
+      const { network, networkOwnerId, hostname, hosts, resolvConf } = await this.#joinNetwork(
+        { ...config, ...own },
+        steps,
+      );
+      // As for a new task, the data that an earlier run has written is not new.
+      const paths = config.newDataPaths ?? [];
+      const isEmpty = await Promise.all(paths.map(deps.isEmpty));
+      this.#hostname = hostname;
+      this.#change = {
+        ...own,
+        ...{ network, hostname, hosts, resolvConf },
+        ...(networkOwnerId !== undefined && { networkOwnerId }),
+        ...(deps.bootId !== undefined && { bootId: deps.bootId }),
+        newDataPaths: paths.filter((_, index) => isEmpty[index]),
+      };
+    } finally {
       steps.end();
     }
   }
@@ -311,6 +399,10 @@ export class TaskContainer {
   /** Releases the cluster volumes, and detaches the networks if any are attached. Never rejects. */
   async detach(): Promise<void> {
     void this.#releaseStorage();
+    await this.#detachNetworks();
+  }
+
+  async #detachNetworks(): Promise<void> {
     if (this.#attachedId === undefined) return;
     try {
       await detachTask(this.#deps, this.#task().id, this.#attachedId);
@@ -369,6 +461,61 @@ export class TaskContainer {
         error: messageOf(error),
       });
     });
+  }
+
+  async #config(): Promise<ContainerConfig> {
+    const container = await this.#deps.runtime.get(this.#id ?? '');
+    if (container !== undefined) return container.config;
+    throw cannotRestart('it was removed');
+  }
+
+  /** Throws if a local volume of the container no longer has the data of the task's slot. */
+  async #checkVolumes(): Promise<void> {
+    for (const mount of (await this.#config()).mounts) {
+      if (mount.type !== 'volume' || mount.driver !== 'local' || mount.clusterVolume) continue;
+      const use = this.#task().localVolumes?.uses.find(({ name }) => name === mount.name);
+      const problem = await this.#deps.volumeCopies?.restartProblem?.(mount.name, use);
+      if (problem !== undefined) throw cannotRestart(problem);
+    }
+  }
+
+  /** Writes the secrets and unpacks the shipped files that a reboot has deleted. */
+  async #restoreFiles(config: ContainerConfig, steps: Preparation): Promise<void> {
+    const { runtime, shipped: store, secret, bootId } = this.#deps;
+    const task = this.#task();
+    const isNeeded = isInMemory(task, config);
+    if (isNeeded.includes(true)) {
+      const contents = await steps.during('fetching secrets and configs', (note) =>
+        this.#files(note, isNeeded),
+      );
+      const { data, shipped } = memoryFiles(task, config, contents, secret);
+      await runtime.restoreSecrets(config.id, data);
+      if (store !== undefined && shipped.length > 0)
+        await steps
+          .during('unpacking shipped files', (note) =>
+            this.#retry(() => store.prepare(task.id, config, shipped, this.#stop), note),
+          )
+          .finally(() => void store.release(config.id));
+    }
+    this.#bootId = bootId;
+  }
+
+  async #networkInputs(containerId: string, wiring: TaskNetworking | undefined) {
+    const { host, network, hostNames } = this.#deps;
+    const networkName = (id: string) => network(id)?.spec?.name ?? id;
+    return { task: this.#task(), containerId, host, wiring, networkName, names: await hostNames() };
+  }
+
+  async #attachAgain(): Promise<TaskNetworking | undefined> {
+    const config = await this.#config();
+    this.#next ??= {
+      networking: await this.#attach(config, this.#stop).catch((error: unknown) => {
+        // Another container can have taken the address on a node-local network.
+        if (this.#stop.aborted || !nodeLocalAttachment(config)) throw error;
+        return this.#attach({ id: config.id }, this.#stop);
+      }),
+    };
+    return this.#next.networking;
   }
 
   async #attach(
@@ -431,7 +578,7 @@ export class TaskContainer {
     return { config: { ...packed, files, mounts: [...packed.mounts, ...mounts] }, contents };
   }
 
-  #files(note: Note): Promise<FileContent[]> {
+  #files(note: Note, isNeeded?: readonly boolean[]): Promise<FileContent[]> {
     const deps = this.#deps;
     // Keep fetched secrets across retries, because a secret driver can issue new credentials for each request.
     const fetched = new Map<string, Secret>();
@@ -444,7 +591,7 @@ export class TaskContainer {
         const data = await deps.driverSecrets.get(this.#task(), secretId, this.#stop);
         fetched.set(secretId, { ...known, spec: { ...spec, data } });
       }
-      return fileContents(this.#task(), deps.host, { secret, config: deps.config });
+      return fileContents(this.#task(), deps.host, { secret, config: deps.config }, isNeeded);
     }, note);
   }
 
@@ -464,4 +611,8 @@ export class TaskContainer {
       }
     }
   }
+}
+
+function cannotRestart(why: string): ShoalError {
+  return new ReasonError('failed-precondition', { code: 'cannot-restart', why });
 }

@@ -62,6 +62,8 @@ type TaskProcessOptions = Readonly<{
   pid: number;
   /** Returns the latest version of the task. */
   task: () => Task;
+  /** The number of the process's run. */
+  restarts: number;
   drain: Drain;
   onProgress: (event: Progress) => void;
   /** Called when `portFinding` has changed. */
@@ -176,9 +178,12 @@ export class TaskProcess {
     return incompleteDataText(spec?.container?.mounts);
   }
 
-  /** After a restart of the agent, only the status from the managers shows that the task has been healthy. */
+  /** After a restart of the agent, only the status from the managers shows that this run has been healthy. */
   #wasHealthy(): boolean {
-    return this.#hasBeenHealthy || (this.#options.task().status?.state ?? 0) >= TaskState.RUNNING;
+    const { state = TaskState.NEW, restarts = 0 } = this.#options.task().status ?? {};
+    return (
+      this.#hasBeenHealthy || (restarts === this.#options.restarts && state >= TaskState.RUNNING)
+    );
   }
 
   #addEvidence(probe: FailedProbe, check: Healthcheck): void {
@@ -383,7 +388,7 @@ export class TaskProcess {
     return Promise.race([ended, aborted(removal).then(() => false)]);
   }
 
-  /** Resolves when the task has lost its networks permanently. A new container is the only repair. */
+  /** Resolves when the task has lost its networks permanently. Only a new namespace repairs that. */
   async #untilNetworksLost(checks: AbortController): Promise<Result> {
     const { task, onProgress } = this.#options;
     const problem = await this.#deps.dataPlane.untilBroken(task().id);
@@ -398,11 +403,15 @@ export class TaskProcess {
     const service = networkOwnerName(this.#options.task());
     const never = new Promise<never>(() => undefined);
     if (service === undefined) return never;
-    const ownerId = (await this.#deps.runtime.get(this.#options.containerId))?.config
-      .networkOwnerId;
-    if (ownerId === undefined) return never;
+    const own = await this.#deps.runtime.get(this.#options.containerId);
+    const ownerId = own?.config.networkOwnerId;
+    if (own === undefined || ownerId === undefined) return never;
+    const owner = await this.#deps.runtime.get(ownerId);
+    // An owner that has restarted since this process started has another namespace.
+    const hasRestarted =
+      owner?.config.runs?.restarts && owner.state.startedAtMs > own.state.startedAtMs;
     try {
-      await this.#waitForExit(ownerId, signal);
+      if (!hasRestarted) await this.#waitForExit(ownerId, signal);
     } catch (error) {
       if (signal.aborted) return never;
       if (!isShoalError(error, 'not-found')) throw error;

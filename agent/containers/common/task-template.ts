@@ -88,15 +88,25 @@ export type AssignedFiles = Readonly<{
 /** The content of a secret or config. If `isSecret` is set, it contains secret data and must not be written to disk. */
 export type FileContent = Readonly<{ data: Uint8Array; isSecret: boolean }>;
 
-/** Returns the contents of a task's secrets followed by its configs, in spec order. */
-export function fileContents(task: Task, host: HostFacts, held: AssignedFiles): FileContent[] {
+/**
+ * Returns the contents of a task's secrets followed by its configs, in spec order. A config is left empty if `isNeeded` has
+ * `false` at its position in the result.
+ */
+export function fileContents(
+  task: Task,
+  host: HostFacts,
+  held: AssignedFiles,
+  isNeeded: readonly boolean[] = [],
+): FileContent[] {
   const { secrets = [], configs = [] } = task.spec?.container ?? {};
   return [
     ...secrets.map(({ secretId, secretName }) =>
       expanded('secret', secretName, held.secret(secretId), task, host, held),
     ),
-    ...configs.map(({ configId, configName }) =>
-      expanded('config', configName, held.config(configId), task, host, held),
+    ...configs.map(({ configId, configName }, index) =>
+      isNeeded[secrets.length + index] === false
+        ? { data: new Uint8Array(), isSecret: false }
+        : expanded('config', configName, held.config(configId), task, host, held),
     ),
   ];
 }

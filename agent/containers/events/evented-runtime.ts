@@ -17,6 +17,7 @@ export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
       await runtime.create(config, image, files, signal);
       events.publish(containerEvent(config, 'create'));
     },
+    restoreSecrets: (id, files) => runtime.restoreSecrets(id, files),
     start: (id, signal, change) => runtime.start(id, signal, change),
     async kill(id, signal) {
       await runtime.kill(id, signal);

@@ -9,6 +9,7 @@ import {
 } from '../../../shared/model/volume/generated-files.ts';
 import type { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { splitOnNul } from '../../host/file-tool/split-on-nul.ts';
+import { exitsOf, firstStartMs } from '../runtime/run-record.ts';
 import { resolveDirectoryIn, runningUserFiles } from '../runtime/spec/io/user-files.ts';
 import { resolveUser } from '../runtime/spec/user.ts';
 import type { ContainerConfig, Runtime } from '../runtime/types.ts';
@@ -132,8 +133,15 @@ export class ContainerFiles {
     const args = ['written', ...limits, ...(await this.#layers.directories(id))];
     const output = await this.#search(args, signal);
     const EmptyVolumes = await emptyVolumesOf(container, signal, this.#isUnwritten);
+    const { config, state } = container;
+    const starts = [
+      ...exitsOf(config.runs).map((exit) => exit.startedAtMs ?? 0),
+      state.startedAtMs,
+    ];
+    // A client can have only the time at which a later run became ready.
+    const firstReadyAtMs = Math.min(readyAtMs, config.runs?.firstReadyAtMs ?? readyAtMs);
     return {
-      ...summarizeWritten(output, container.state.startedAtMs, readyAtMs),
+      ...summarizeWritten(output, firstStartMs(container), firstReadyAtMs, starts),
       Volumes,
       ...(EmptyVolumes.length > 0 && { EmptyVolumes }),
     };

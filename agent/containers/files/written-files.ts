@@ -13,13 +13,15 @@ const MAX_DIRECTORIES = 10;
 type Directory = WrittenFilesJson['Directories'][number];
 
 /**
- * Summarizes the output of the `written` command of `native/file-tool`, for a container that started at `startedAtMs`.
- * It omits the files that were last changed before `readyAtMs`, because every start writes those.
+ * Summarizes the output of the `written` command of `native/file-tool`, for a container that first started at `startedAtMs`.
+ * It omits the files that were last changed before `readyAtMs`, because every new container writes those.
+ * `restartedAtMs` has the known times of later starts.
  */
 export function summarizeWritten(
   output: string,
   startedAtMs: number,
   readyAtMs = 0,
+  restartedAtMs: readonly number[] = [],
 ): Omit<WrittenFilesJson, 'Volumes'> {
   const records = output.split('\0').slice(0, -1);
   const Complete = records.at(-1) === '';
@@ -27,7 +29,8 @@ export function summarizeWritten(
   const isGenerated = generatedAmong(all);
   const files = all
     .filter(({ changedAtMs }) => changedAtMs >= Math.min(readyAtMs, startedAtMs + MAX_STARTUP_MS))
-    .filter((file) => !isFromStart(file, startedAtMs) && !isGenerated(file));
+    .filter((file) => !isFromStart(file, startedAtMs) && !isGenerated(file))
+    .filter((file) => !restartedAtMs.some((atMs) => isFromRestart(file, atMs)));
   return { Directories: directoriesOf(files), Complete };
 }
 
@@ -42,6 +45,11 @@ function isFromStart({ path, sizeBytes, changedAtMs }: WrittenFile, startedAtMs:
   // The runtime creates an empty file as the mount point of each mounted file.
   if (sizeBytes === 0 && changedAtMs <= startedAtMs) return true;
   return path.startsWith('/etc/') && changedAtMs <= startedAtMs + STARTUP_MS;
+}
+
+function isFromRestart({ path, changedAtMs }: WrittenFile, startedAtMs: number): boolean {
+  const ageMs = changedAtMs - startedAtMs;
+  return path.startsWith('/etc/') && ageMs >= 0 && ageMs <= STARTUP_MS;
 }
 
 /** Counts each file towards the topmost directory that has a written file, and shortens the paths until few remain. */

@@ -32,9 +32,11 @@ export const INITIAL_STATUS: StatusRecord = {
 
 /**
  * Reports whether a container's files must survive a power loss. That is not necessary for a `docker run --rm`
- * container, which is removed after a reboot, or for a task's container, which is replaced.
+ * container, which is removed after a reboot. For a task's container, it is necessary only if the task restarts in place
+ * and has been started.
  */
 export function survivesReboot(config: ContainerConfig): boolean {
+  if (config.runs?.firstStartedAtMs) return true;
   return config.bootId === undefined && config.standalone?.autoRemove !== true;
 }
 
@@ -47,7 +49,7 @@ export function withBootId(config: ContainerConfig, bootId: string): ContainerCo
 /**
  * Returns a container's stored status as it applies in the boot `bootId`. A task's container from an earlier boot counts
  * as started, because a power loss may have erased the record of its start or some of its files. It is then handled like
- * any container that was running when the host went down, and the task never runs twice.
+ * any container that was running when the host went down, and a job never runs twice.
  */
 export function statusInBoot(
   stored: StatusRecord,

@@ -4,7 +4,11 @@ import { requireResponding } from '../../../shared/io/user-paths.ts';
 import type { Log } from '../../../shared/log.ts';
 import { SIGKILL, SIGTERM, signalNumber } from '../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
-import { layerDirectories, syncLayer } from '../../host/containerd/io/snapshot-files.ts';
+import {
+  layerDirectories,
+  syncLayer,
+  syncLayerDirectory,
+} from '../../host/containerd/io/snapshot-files.ts';
 import { FileTool } from '../../host/file-tool/io/file-tool.ts';
 import { replaceOomScore, signalMember } from '../../host/process/io/processes.ts';
 import type { Image } from '../../image/types.ts';
@@ -46,7 +50,7 @@ import { Starter } from './starter.ts';
 import { LogHelper } from './streams/io/log-helper.ts';
 import { LogSupervisor } from './streams/log-supervisor.ts';
 import { ContainerStreams } from './streams/streams.ts';
-import { ContainerTable } from './table.ts';
+import { ContainerTable, noSuchContainer } from './table.ts';
 import type {
   AttachedStreams,
   Container,
@@ -353,6 +357,14 @@ export class ContainerdRuntime implements Runtime {
     });
   }
 
+  async restoreSecrets(id: string, files: readonly Uint8Array[]): Promise<void> {
+    const entry = this.#table.need(id);
+    await entry.serial.run(async () => {
+      if (!this.#table.holds(entry)) throw noSuchContainer(id);
+      this.#directories.writeFiles(entry.config, files, 'secret');
+    });
+  }
+
   async start(
     id: string,
     signal: AbortSignal,
@@ -367,7 +379,8 @@ export class ContainerdRuntime implements Runtime {
       return await entry.serial.run(() =>
         this.#starts.run(
           hangableFileSystems(entry.config),
-          () => {
+          async () => {
+            if (change !== undefined) await this.#syncIfNeeded(entry, change);
             // Apply the configuration change in memory only. Starting the container regenerates the OCI spec and stores
             // it together with the configuration.
             if (change !== undefined && !entry.alive) this.#change(entry, change);
@@ -565,8 +578,22 @@ export class ContainerdRuntime implements Runtime {
   }
 
   async #configure(entry: Entry, change: ContainerChange): Promise<void> {
+    if (!this.#table.holds(entry)) throw noSuchContainer(entry.config.id);
+    await this.#syncIfNeeded(entry, change);
     await this.#store.configure({ ...entry.config, ...change });
     this.#change(entry, change);
+  }
+
+  /** Syncs the files of a task's container before the change is stored that allows its start after a power loss. */
+  async #syncIfNeeded(entry: Entry, change: ContainerChange): Promise<void> {
+    const config = { ...entry.config, ...change };
+    if (survivesReboot(entry.config) || !survivesReboot(config)) return;
+    entry.mounts ??= await this.#store.mounts(config);
+    await Promise.all([
+      this.#directories.sync(config),
+      this.#directories.storeStatus(config, entry.life),
+      syncLayerDirectory(layerDirectories(entry.mounts)[0]),
+    ]);
   }
 
   #change(entry: Entry, change: ContainerChange): void {

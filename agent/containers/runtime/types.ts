@@ -7,6 +7,7 @@ import type {
   ContainerNamespaces,
   ContainerSecurity,
 } from './options.ts';
+import type { RunRecord } from './run-record.ts';
 import type { StandaloneRecord } from './standalone-record.ts';
 
 export type ContainerMount =
@@ -164,10 +165,12 @@ export type ContainerConfig = Readonly<{
   rootDirectory?: string;
   createdAtMs: number;
   /**
-   * The boot in which a task's container was created (see `io/boot-id.ts`). The runtime sets this field. Such a
-   * container's files are not synced to disk, so the container counts as exited in any later boot.
+   * The boot in which a task's container was created or last restarted (see `io/boot-id.ts`). The runtime sets this field
+   * at the creation. The container counts as exited in any later boot.
    */
   bootId?: string;
+  /** Set if the container's task restarts in place. */
+  runs?: RunRecord;
   /** The labels of a task's service, which decide who is allowed to read the log after the service is gone. */
   serviceLabels?: Readonly<Record<string, string>>;
   /** The version of the service from which a task was created. Absent if it is unknown, or if the container is not a task's. */
@@ -417,6 +420,10 @@ export type ContainerChange = Partial<
     | 'linkEnv'
     | 'newDataPaths'
     | 'mounts'
+    | 'hostname'
+    | 'networkOwnerId'
+    | 'bootId'
+    | 'runs'
     | keyof ContainerPriority
   >
 >;
@@ -513,6 +520,8 @@ export interface Runtime {
     files: readonly Uint8Array[],
     signal: AbortSignal,
   ): Promise<void>;
+  /** Writes a container's secrets again after a reboot. `files` is as for `create`, but only the secrets are used. */
+  restoreSecrets(id: string, files: readonly Uint8Array[]): Promise<void>;
   /** Starts a container. `change` is applied as by `configure`, in the same operation. */
   start(
     id: string,

@@ -3,6 +3,7 @@ import { isOutOfSpace } from '../../../shared/reasons/disk-errors.ts';
 import { exclusiveVolumes } from '../common/remove-container.ts';
 import { containerEvent } from '../events/container-events.ts';
 import type { EventBus } from '../events/events.ts';
+import { awaitsNextRun } from '../runtime/run-record.ts';
 import type { Container, Runtime } from '../runtime/types.ts';
 import type { Volumes } from '../volume/types.ts';
 import { isUp, requireContainer } from './container-status.ts';
@@ -63,7 +64,7 @@ function rejectIfRunning(lifecycle: RemovalGuard, container: Container): void {
     throw refuse('container is paused and must be unpaused first');
   }
   if (isUp(container)) throw refuse(`container is running: ${first}`);
-  if (lifecycle.isRestarting(config.id)) {
+  if (lifecycle.isRestarting(config.id) || awaitsNextRun(container)) {
     throw refuse(`container is restarting: ${first}`);
   }
 }

@@ -60,6 +60,7 @@ export function causeOf(task: Failed): Cause {
     case 'exited':
     case 'restarted':
     case 'container-lost':
+    case 'cannot-restart':
       return { reason, kind: 'crash' };
     case 'bind-missing': {
       const remedy = 'Create the path on the node, or add a constraint for a node that has it.';

@@ -1,4 +1,8 @@
-import type { Container, Runtime } from '../../../agent/containers/runtime/types.ts';
+import type {
+  Container,
+  ContainerChange,
+  Runtime,
+} from '../../../agent/containers/runtime/types.ts';
 import { sleep } from '../../../shared/clock.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
@@ -14,7 +18,16 @@ export interface Witness {
   exited(task: Task, exitCode: number): void;
 }
 
-type Used = 'prefetch' | 'create' | 'start' | 'kill' | 'remove' | 'list' | 'get' | 'wait';
+type Used =
+  | 'configure'
+  | 'prefetch'
+  | 'create'
+  | 'start'
+  | 'kill'
+  | 'remove'
+  | 'list'
+  | 'get'
+  | 'wait';
 type Life = {
   container: Container;
   isSignalled?: true;
@@ -66,7 +79,9 @@ export class Containers {
         const container = { config, state: stateOf('created') };
         this.#lives.set(config.id, { container, task, waiters: [] });
       },
-      start: async (id) => {
+      configure: async (id, change) => this.#configure(id, change),
+      start: async (id, _signal, change = {}) => {
+        this.#configure(id, change);
         await sleep(daemon, random.between(20, 300));
         return this.#start(this.#life(id));
       },
@@ -91,6 +106,11 @@ export class Containers {
     return runtime as Runtime;
   }
 
+  #configure(id: string, change: ContainerChange): void {
+    const life = this.#life(id);
+    life.container = { ...life.container, config: { ...life.container.config, ...change } };
+  }
+
   #start(life: Life): Container['state'] {
     const { random, clock } = this.#world;
     const state = { ...stateOf('running'), startedAtMs: clock.now() };
@@ -109,7 +129,8 @@ export class Containers {
 
   #exit(life: Life, exitCode: number): void {
     if (!isRunning(life)) return;
-    life.container = { ...life.container, state: { ...stateOf('exited'), exitCode } };
+    const { startedAtMs } = life.container.state;
+    life.container = { ...life.container, state: { ...stateOf('exited'), startedAtMs, exitCode } };
     this.#witness.exited(life.task, exitCode);
     for (const wake of life.waiters.splice(0)) wake();
   }

@@ -157,7 +157,7 @@ export function containerJson(
     HostsPath: file('hosts'),
     LogPath: config.logDriver === 'none' ? '' : file('logs/log'),
     Name: `/${config.name}`,
-    RestartCount: config.standalone?.restartCount ?? 0,
+    RestartCount: config.standalone?.restartCount ?? config.runs?.restarts ?? 0,
     Driver: 'overlayfs',
     Platform: 'linux',
     MountLabel: '',

@@ -1,4 +1,7 @@
+import { sleep } from '../../../../shared/clock.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
+import { awaitsNextRun } from '../../../containers/runtime/run-record.ts';
 import { rejectIfTask } from '../../../containers/standalone/containers.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -14,7 +17,9 @@ type Deps = Pick<
   'clock' | 'lifecycle' | 'membership' | 'runtime' | 'standalone' | 'volumes'
 >;
 
-/** Routes that change local containers. A task's container can also be stopped or restarted, and its service then replaces it. */
+const RESTART_WAIT = { pollMs: 20, maxMs: 30_000 };
+
+/** Routes that change local containers. A task's container can also be stopped or restarted, and its restart policy then applies. */
 export function containerLifecycleRoutes(deps: Deps): Route[] {
   const find = (call: Call) => findContainer(deps.runtime, call.params.id ?? '');
   return [
@@ -43,6 +48,7 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
         const options = stopOptions(call);
         if (config.standalone === undefined && deps.membership.expectRestart(config.id)) {
           await deps.lifecycle.stop(config.id, options);
+          await untilRestarted(deps, config.id);
           return empty(204);
         }
         rejectIfTask(config, 'restart');
@@ -105,6 +111,21 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
       },
     ],
   ];
+}
+
+/** Waits for a limited time until a task that restarts in place has started again, because Docker responds after the start. */
+async function untilRestarted({ runtime, clock }: Deps, id: string): Promise<void> {
+  const untilMs = clock.monotonicMs() + RESTART_WAIT.maxMs;
+  for (;;) {
+    const container = await runtime.get(id);
+    if (container === undefined || !awaitsNextRun(container)) return;
+    if (clock.monotonicMs() >= untilMs)
+      throw new ShoalError(
+        'deadline-exceeded',
+        `container ${id} was stopped, but has not started again yet: see "docker service ps" for the reason`,
+      );
+    await sleep(clock, RESTART_WAIT.pollMs);
+  }
 }
 
 async function create(deps: Deps, call: Call): Promise<Reply> {

@@ -1,4 +1,5 @@
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
+import { awaitsNextRun } from '../../../containers/runtime/run-record.ts';
 import type { Container } from '../../../containers/runtime/types.ts';
 import { isUp } from '../../../containers/standalone/container-status.ts';
 import type { Image } from '../../../image/types.ts';
@@ -136,7 +137,9 @@ const UP = ['running', 'paused', 'restarting'];
  * Returns the container as clients see it. An exited container that is waiting to restart has the status `restarting`.
  */
 function toShownContainer({ lifecycle }: Deps, { config, state }: Container): ShownContainer {
-  const isRestarting = state.status === 'exited' && lifecycle.isRestarting(config.id);
+  const isRestarting =
+    awaitsNextRun({ config, state }) ||
+    (state.status === 'exited' && lifecycle.isRestarting(config.id));
   return { config, state: isRestarting ? { ...state, status: 'restarting' } : state };
 }
 

@@ -4,6 +4,7 @@ import { UnresponsivePathError } from '../../../../shared/io/run-on-path.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { isKeptVolume } from '../../../../shared/model/volume/derived-volumes.ts';
 import { imageUsers } from '../../../containers/common/image-users.ts';
+import { awaitsNextRun } from '../../../containers/runtime/run-record.ts';
 import type { Volume } from '../../../containers/volume/types.ts';
 import { imageSizes } from '../../../image/sizes.ts';
 import type { Image } from '../../../image/types.ts';
@@ -75,7 +76,8 @@ async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
   for (const { config, state } of await runtime.list()) {
     const isNew = state.status === 'created' && config.standalone !== undefined;
     const isOver = state.status === 'exited' || state.status === 'dead' || isNew;
-    if (!isOver || deps.lifecycle.isRestarting(config.id)) continue;
+    if (!isOver || deps.lifecycle.isRestarting(config.id) || awaitsNextRun({ config, state }))
+      continue;
     // Its removal would wait for the creation or the start, and those can wait for a hung file system.
     const isBusy = deps.standalone.isIncomplete(config.id) || deps.lifecycle.isStarting(config.id);
     if (isBusy || !isWanted(config.labels, config.createdAtMs)) continue;

@@ -346,6 +346,10 @@ export async function startMember(
   const volumeReporter: VolumeReporter = new VolumeReporter({
     volumes: parts.unwrittenVolumes,
     slots: { keep: () => tasks.keepVolumes(), canKeep: (one) => tasks.canKeepVolumes(one) },
+    files: {
+      canReport: () => tasks.hasRestartingTasks,
+      report: (signal) => tasks.reportHostShutdown(signal),
+    },
     containers: () => parts.runtime.list(),
     container: (id) => parts.runtime.get(id),
     description: () => description(),
@@ -629,13 +633,7 @@ export async function startMember(
     runtime: parts.runtime,
     session,
     nodeId: record.nodeId,
-    find: (taskId) => {
-      const containerId = tasks.containerOf(taskId);
-      const serviceId = tasks.task(taskId)?.serviceId;
-      return containerId === undefined || serviceId === undefined
-        ? undefined
-        : { containerId, serviceId };
-    },
+    find: (taskId) => tasks.logSourceOf(taskId),
     clock,
     log,
   });
@@ -680,7 +678,7 @@ export async function startMember(
       ]);
     },
     volumeReport: {
-      flush: () => volumeReporter.flush(),
+      flush: () => volumeReporter.flush(session).finally(() => tasks.endRestarts()),
       continueAfterClose: () => parts.atExit(volumeReporter.reportShutdown()),
     },
     inbound,

@@ -21,6 +21,7 @@ import type { VolumeClaims } from '../../../containers/common/volume-claims.ts';
 import type { DiskMonitor } from '../../../containers/disk/monitor.ts';
 import { eventedRuntime } from '../../../containers/events/evented-runtime.ts';
 import type { EventBus } from '../../../containers/events/events.ts';
+import type { ContainerFiles } from '../../../containers/files/container-files.ts';
 import type { ManagedPlugins } from '../../../containers/plugins/io/managed-plugins.ts';
 import { bootId } from '../../../containers/runtime/io/boot-id.ts';
 import type { ContainerdRuntime } from '../../../containers/runtime/runtime.ts';
@@ -40,6 +41,7 @@ import type { ImagePeers } from '../../../image/peers/types.ts';
 import type { ImageGate } from '../../../image/trust/types.ts';
 import type { ContainerNames } from '../../../network/bridge/container-names.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
+import { destroySockets } from '../../../network/connections/io/destroy-sockets.ts';
 import type { ClusterLinks } from '../../../network/guests/cluster-links.ts';
 import type { HostListenerReader } from '../../../network/host-listeners/listeners.ts';
 import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
@@ -111,6 +113,7 @@ export type HostParts = Readonly<{
   slotVolumes: SlotVolumes;
   unwrittenVolumes: UnwrittenVolumes;
   hostContents: Pick<HostContents, 'follow'>;
+  files: Pick<ContainerFiles, 'written'>;
   events: EventBus;
   disk: DiskMonitor;
   capacity: CapacityMonitor;
@@ -209,6 +212,18 @@ export function createTaskRuntime(
         (() => Promise.reject(new ShoalError('unavailable', 'no manager is available'))),
       log,
     }),
+    bootId: bootId(parts.paths.runDir),
+    resetConnections: async (path) => {
+      await destroySockets(path, () => true).catch((error: unknown) =>
+        log.debug('cannot reset the connections of a task', { path, error: messageOf(error) }),
+      );
+    },
+    hasFiles: async (id, readyAtMs, signal) => {
+      const found = await parts.files.written(id, signal, readyAtMs).catch((error: unknown) => {
+        log.debug('cannot search a container', { id, error: messageOf(error) });
+      });
+      return found?.Directories.length ? true : found?.Complete ? false : undefined;
+    },
     health: parts.health,
     portReader: (pid) => portReader(pid, systemClock),
     checkPort,
@@ -245,8 +260,11 @@ export function createTaskRuntime(
     newContainerId: () => newHexId(systemRandom),
     registryAuth,
     ...managers,
-    report: (taskId, status) =>
-      report(taskId, withErrorText(status, parts.disk.explain(status.err))),
+    report: (taskId, status) => {
+      const explained = (one: TaskStatus) => withErrorText(one, parts.disk.explain(one.err));
+      const statuses = status.exits?.statuses.map(explained);
+      report(taskId, { ...explained(status), ...(statuses && { exits: { statuses } }) });
+    },
     clock: systemClock,
     log: log.with({ part: 'tasks' }),
   });

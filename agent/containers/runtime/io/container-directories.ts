@@ -8,18 +8,17 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { finishAll } from '../../../../shared/async/finish-all.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { syncDirectory } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
-import { syncTree } from '../../../host/disk/io/tree-sync.ts';
 import { namesIn, processIds, readTextOrEmpty } from '../../../host/process/io/processes.ts';
 import { MOUNT_ID_FILE } from '../mounts/io/docker-data-root.ts';
 import { decodeStatus, type StatusRecord, statusInBoot, survivesReboot } from '../record.ts';
 import type { ContainerPaths } from '../spec/spec.ts';
-import type { ContainerConfig } from '../types.ts';
+import type { ContainerConfig, ContainerFile } from '../types.ts';
 import { bootId } from './boot-id.ts';
 
 const TMPFS_MAGIC = 0x01021994;
@@ -81,12 +80,24 @@ export class ContainerDirectories {
    * tmpfs.
    */
   create(config: ContainerConfig, data: readonly Uint8Array[]): void {
-    const paths = this.paths(config);
     mkdirSync(this.logs(config.id), { recursive: true, mode: 0o710 });
     this.writeNames(config);
     writeFileSync(join(this.directory(config.id), MOUNT_ID_FILE), config.id);
-    if (config.files.some((file) => file.kind === 'secret')) this.#createSecretDirectory(config.id);
+    this.writeFiles(config, data, 'secret');
+    this.writeFiles(config, data, 'config');
+  }
+
+  /** Writes a container's secrets or its configs. `data` is in the order of `config.files`. */
+  writeFiles(
+    config: ContainerConfig,
+    data: readonly Uint8Array[],
+    kind: ContainerFile['kind'],
+  ): void {
+    if (!config.files.some((file) => file.kind === kind)) return;
+    if (kind === 'secret') this.#createSecretDirectory(config.id);
+    const paths = this.paths(config);
     config.files.forEach((file, index) => {
+      if (file.kind !== kind) return;
       const path = paths.files[index] ?? '';
       // Keep the secret or config file readable only by root until its owner is set.
       writeFileSync(path, data[index] ?? new Uint8Array(), { mode: 0o600 });
@@ -119,11 +130,17 @@ export class ContainerDirectories {
     writeFileSync(path, text);
   }
 
-  /** Syncs a new container's directory and configs to disk. */
-  async sync({ id, files }: ContainerConfig): Promise<void> {
-    const hasConfigs = files.some(({ kind }) => kind !== 'secret');
-    const syncOwn = hasConfigs ? syncTree : syncDirectory;
-    await Promise.all([syncOwn(this.directory(id)), syncDirectory(this.#stateDir)]);
+  /** Syncs a container's directory and configs to disk. The container can be running. */
+  async sync(config: ContainerConfig): Promise<void> {
+    const configs = this.paths(config).files.filter((_, at) => config.files[at]?.kind === 'config');
+    await Promise.all([
+      ...configs.map(async (path) => {
+        await using file = await open(path, 'r');
+        await file.sync();
+      }),
+      syncDirectory(this.directory(config.id)),
+      syncDirectory(this.#stateDir),
+    ]);
   }
 
   /** Recreates generated files that a power loss has emptied or removed. These files are never synced. */

@@ -4,6 +4,7 @@ import type { ContainerStore, TaskStreams } from '../containerd/io/container-sto
 import type { Entry } from '../entry.ts';
 import type { Fifos } from '../exec/io/fifos.ts';
 import type { ContainerDirectories } from '../io/container-directories.ts';
+import { awaitsNextRun } from '../run-record.ts';
 import type { ContainerTable } from '../table.ts';
 import type {
   AttachedStreams,
@@ -138,6 +139,6 @@ export class ContainerStreams {
     if (!this.#deps.table.holds(entry)) return true;
     // A container that has not started yet may still produce output, unless its start failed.
     const waiting = entry.state.status === 'created' && entry.state.error === '';
-    return !waiting && !entry.alive && entry.logsDone;
+    return !waiting && !awaitsNextRun(entry) && !entry.alive && entry.logsDone;
   }
 }

@@ -15,6 +15,7 @@ import {
   storageOf,
 } from '../../../../shared/model/volume/classify.ts';
 import type { ContentsQuery } from '../../../../shared/volumes/contents-request.ts';
+import { awaitsNextRun } from '../../runtime/run-record.ts';
 import type { Container, ContainerConfig, Runtime } from '../../runtime/types.ts';
 import {
   canHaveUnsavedData,
@@ -245,7 +246,7 @@ export class HostContents {
 
   /**
    * Lists the directories outside the mounts of the containers in `readyMs`, with an `unknown` entry for an incomplete search.
-   * `withFiles` selects the running tasks and all standalone containers.
+   * `withFiles` selects the running and restarting tasks, and all standalone containers.
    */
   async #files(
     containers: readonly Container[],
@@ -254,7 +255,9 @@ export class HostContents {
   ): Promise<HeldStorage[]> {
     const searched = withFiles
       ? containers
-          .filter((one) => one.config.standalone !== undefined || isRunning(one))
+          .filter(
+            (one) => one.config.standalone !== undefined || isRunning(one) || awaitsNextRun(one),
+          )
           .slice(0, MAX_SEARCHED_CONTAINERS)
       : containers.filter(({ config }) => readyMs?.has(config.id));
     const found: HeldStorage[] = [];

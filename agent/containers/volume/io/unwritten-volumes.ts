@@ -9,6 +9,7 @@ import type { Log } from '../../../../shared/log.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
 import { isBindVolumeName, isKeptVolume } from '../../../../shared/model/volume/derived-volumes.ts';
 import { isUnmergedName } from '../../../../shared/model/volume/volume-name.ts';
+import { firstStartMs } from '../../runtime/run-record.ts';
 import type { Container } from '../../runtime/types.ts';
 import { writesOfContainer } from '../container-writes.ts';
 import { isOutdated } from '../copy-choice.ts';
@@ -166,19 +167,19 @@ export class UnwrittenVolumes implements WriteTracker {
     const records = await this.#loadRecords();
     const containers = await this.#deps.containers();
     const mounts = taskMountsOf(containers);
-    const states = new Map(
-      containers.flatMap(({ config, state }) =>
-        writesOfContainer(config).flatMap(({ name, isData }) =>
-          isData ? [[name, state] as const] : [],
+    const starts = new Map(
+      containers.flatMap((container) =>
+        writesOfContainer(container.config).flatMap(({ name, isData }) =>
+          isData ? [[name, firstStartMs(container)] as const] : [],
         ),
       ),
     );
     return candidates.flatMap((volume) => {
       const { name, anonymous } = volume;
-      if (anonymous && !(mounts.has(name) && states.has(name))) return [];
+      if (anonymous && !(mounts.has(name) && starts.has(name))) return [];
       const check = this.#checks.get(checkKey(volume)) ?? this.#addCheck(volume, records);
       check.volume = volume;
-      if (anonymous) check.startedAtMs = states.get(name)?.startedAtMs || Number.POSITIVE_INFINITY;
+      if (anonymous) check.startedAtMs = starts.get(name) || Number.POSITIVE_INFINITY;
       check.addMounts(mounts.get(name) ?? []);
       if (this.#following && !isOutdated(volume)) check.watch(this.#following.watches);
       else check.unwatch();

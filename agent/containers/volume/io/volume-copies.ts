@@ -12,8 +12,15 @@ import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-v
 import { setAsideName, unmergedName } from '../../../../shared/model/volume/volume-name.ts';
 import type { SwapResult, VolumeFacts } from '../../../../shared/volumes/copy-protocol.ts';
 import type { FileTool } from '../../../host/file-tool/io/file-tool.ts';
+import { awaitsNextRun } from '../../runtime/run-record.ts';
 import type { Container } from '../../runtime/types.ts';
-import { CONVERTED, chooseCopy, type FoundCopies, isOutdated } from '../copy-choice.ts';
+import {
+  CONVERTED,
+  chooseCopy,
+  type FoundCopies,
+  isOutdated,
+  outdatedText,
+} from '../copy-choice.ts';
 import type { SlotVolume, Volume, Volumes } from '../types.ts';
 import {
   hasOnlyMovedData,
@@ -90,6 +97,22 @@ export class VolumeCopies {
       const isMarked = volume.copyId === copyId && !isOutdated(volume);
       if (isMarked || !isPlainDirectory(volume)) return volume;
       return volumes.mark(volume, { copyId, movedTo: undefined, setAsideFrom: undefined });
+    });
+  }
+
+  /**
+   * Returns why an existing container must not be started again with a volume, or undefined if it can be. `use` is the task's
+   * record of the volume, if it has one. Unlike `use()`, this changes nothing, because the task's assignment can be stale.
+   */
+  restartProblem(name: string, use?: Pick<LocalVolumeUse, 'copyId'>): Promise<string | undefined> {
+    return this.#locks.run(name, async () => {
+      const present = await this.#deps.volumes.recorded(name);
+      if (present === undefined) return `volume ${name} was removed or set aside`;
+      const { movedTo, copyId = use?.copyId } = present;
+      if (movedTo !== undefined && (use !== undefined || (await hasOnlyMovedData(present))))
+        return outdatedText(name, movedTo);
+      if (use === undefined || copyId === use.copyId) return undefined;
+      return `volume ${name} was replaced by another copy`;
     });
   }
 
@@ -435,6 +458,7 @@ async function isEmptyAnonymous({ name, setAsideFrom = name, mountpoint }: Volum
 }
 
 function isFinishedTask({ config, state }: Container): boolean {
+  if (awaitsNextRun({ config, state })) return false;
   return config.standalone === undefined && ['exited', 'dead'].includes(state.status);
 }
 

@@ -20,10 +20,16 @@ export function layerDirectories(mounts: readonly Mount[]): string[] {
  */
 export async function syncLayer(directory: string | undefined): Promise<void> {
   if (directory === undefined) return;
+  await Promise.all([syncTree(directory), syncParents(directory)]);
+}
+
+/** Makes the writable layer of a running container survive a power loss. The container's process syncs its own files. */
+export async function syncLayerDirectory(directory: string | undefined): Promise<void> {
+  if (directory === undefined) return;
+  await Promise.all([syncDirectory(directory), syncParents(directory)]);
+}
+
+async function syncParents(directory: string): Promise<void> {
   const snapshot = dirname(directory);
-  await Promise.all([
-    syncTree(directory),
-    syncDirectory(snapshot),
-    syncDirectory(dirname(snapshot)),
-  ]);
+  await Promise.all([syncDirectory(snapshot), syncDirectory(dirname(snapshot))]);
 }

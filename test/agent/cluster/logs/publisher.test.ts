@@ -4,6 +4,8 @@ import { LogPublisher } from '../../../../agent/cluster/logs/publisher.ts';
 import { LogSubscriptionChange } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
 import { silentLog } from '../../../../shared/log.ts';
+import { containerConfig } from '../../../support/container-config.ts';
+import { stateOf } from '../task/fakes.ts';
 
 const AT = '2026-01-01T00:00:00.000000001Z';
 
@@ -11,6 +13,7 @@ async function publish(acceptsBlocks: boolean | undefined): Promise<readonly Log
   const published = Promise.withResolvers<readonly LogMessage[]>();
   const publisher = new LogPublisher({
     runtime: {
+      get: async () => undefined,
       async *logBlocks() {
         yield Buffer.from(`${AT} stdout P long \n${AT} stderr F hidden\n${AT} stdout F line\n`);
       },
@@ -54,6 +57,7 @@ test('ending a subscription releases logs that have unread lines', async (t) => 
   const left = Promise.withResolvers<void>();
   const publisher = new LogPublisher({
     runtime: {
+      get: async () => undefined,
       async *logBlocks() {
         try {
           for (let i = 0; ; i++) {
@@ -89,6 +93,7 @@ test('the tail limit does not apply to lines that were written after the reader 
     const published = Promise.withResolvers<string>();
     const publisher = new LogPublisher({
       runtime: {
+        get: async () => undefined,
         async *logBlocks(_id, query) {
           yield Buffer.from(
             lines.slice(query.tail < 0 ? 0 : Math.max(0, lines.length - query.tail)).join(''),
@@ -118,4 +123,39 @@ test('the tail limit does not apply to lines that were written after the reader 
   t.is(await follow(1, 4_000), '678');
   t.is(await follow(4, 4_000), '2678');
   t.is(await follow(1, 0), '8');
+});
+
+test('the record of an earlier run gets the last lines of that run, and ends', async (t) => {
+  const timeOf = (second: number) => `2026-01-01T00:00:0${second}.000000000Z`;
+  const run = { startedAtMs: Date.parse(timeOf(2)), atMs: Date.parse(timeOf(5)) };
+  const read = async (tail: number) => {
+    const published = Promise.withResolvers<string>();
+    const publisher = new LogPublisher({
+      runtime: {
+        get: async () => ({ config: containerConfig(''), state: stateOf('running') }),
+        async *logBlocks() {
+          for (const seconds of [[1, 2], [3, 4], [5, 6], [7]])
+            yield Buffer.from(seconds.map((at) => `${timeOf(at)} stdout F ${at}\n`).join(''));
+          t.fail('the log was read beyond the run');
+        },
+      },
+      session: {
+        async publishLogs(_id, batches) {
+          const messages = (await Array.fromAsync(batches)).flat();
+          published.resolve(messages.map(({ data }) => data).join(''));
+        },
+      },
+      nodeId: 'n1',
+      find: () => ({ containerId: 'c1', serviceId: 's1', run }),
+      clock: { now: () => 0 },
+      log: silentLog,
+    });
+    const subscription = { id: 'sub', options: { stdout: true, tail } };
+    publisher.handle(LogSubscriptionChange.fromPartial({ subscription, taskIds: ['t1'] }));
+    return await published.promise;
+  };
+  t.deepEqual(
+    [await read(-1), await read(2), await read(9), await read(0)],
+    ['2345', '45', '2345', ''],
+  );
 });

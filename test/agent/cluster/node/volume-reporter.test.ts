@@ -87,9 +87,9 @@ test('a stopping daemon waits for a limited time until a write is stored', async
     [true, 100, ['written', 'stored', 'flushed']],
     [true, 60_000, ['written', 'flushed']],
   ] as const) {
-    const { clock, task, events, reporter } = hostOf({ confirmMs });
+    const { clock, task, events, session, reporter } = hostOf({ confirmMs });
     task.hasWritten = hasWritten;
-    void reporter.flush().then(() => events.push('flushed'));
+    void reporter.flush(session).then(() => events.push('flushed'));
     await clock.advance(CONFIRM_MS + 50);
     t.deepEqual(events, [...expected]);
   }

@@ -64,6 +64,8 @@ export class FakeRuntime
   failStart: Error | undefined;
   /** Exit codes of successive exec processes. Once the list is empty, they exit with 0. */
   execs: number[] = [];
+  /** Returns the start time of a process. */
+  now = (): number => 1;
 
   prefetch(image: Image): void {
     this.prefetched.push(image);
@@ -78,12 +80,17 @@ export class FakeRuntime
     if (this.failCreate) throw this.failCreate;
     this.put({ config, state: stateOf('created') });
   }
-  async start(id: string): Promise<{ pid: number; startedAtMs: number }> {
+  async restoreSecrets(_id: string, files: readonly Uint8Array[]): Promise<void> {
+    this.log.push(`restore ${files.map((data) => new TextDecoder().decode(data)).join()}`);
+  }
+  async start(id: string, _signal?: AbortSignal, change?: ContainerChange) {
     this.log.push('start');
     if (this.failStart) throw this.failStart;
-    const life = this.#life(id);
-    life.container = { ...life.container, state: stateOf('running') };
-    return { pid: 42, startedAtMs: 1 };
+    const { config } = this.#life(id).container;
+    const state = { ...stateOf('running'), startedAtMs: this.now() };
+    if (change === undefined) this.#life(id).container = { config, state };
+    else this.put({ config: { ...config, ...change }, state });
+    return state;
   }
   async kill(id: string, signal: number): Promise<void> {
     this.log.push(`kill ${signal}`);
@@ -122,7 +129,11 @@ export class FakeRuntime
   }
   end(id: string, exitCode: number, oomKilled = false): void {
     const life = this.#life(id);
-    life.container = { ...life.container, state: { ...stateOf('exited'), exitCode, oomKilled } };
+    const {
+      config,
+      state: { startedAtMs },
+    } = life.container;
+    life.container = { config, state: { ...stateOf('exited'), startedAtMs, exitCode, oomKilled } };
     life.ended.resolve({ exitCode, oomKilled, atMs: 2 });
   }
   get onlyId(): string {
