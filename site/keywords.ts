@@ -244,10 +244,11 @@ export const KEYWORDS: Readonly<Record<string, string>> = {
     'no such image, pull access denied, ImagePullBackOff, exec format error',
   'guides/troubleshooting.md#a-port-cannot-be-published':
     'port is already allocated, address already in use, conflict',
+  'guides/restarts.md#restart-a-service': 'force recreate',
   'guides/uninstall.md': 'reset, start over, purge',
   'guides/updates.md': 'rolling update, start-first',
   'guides/updates.md#pull-the-latest-image-of-a-tag': 'same tag, new image is not used',
-  'guides/updates.md#restart-or-stop-a-service': 'pause, force recreate',
+  'guides/updates.md#restart-or-stop-a-service': 'pause',
   'guides/updates.md#control-an-update': 'parallelism, delay, update_config',
   'guides/updates.md#update-images-automatically': 'Watchtower, Shepherd',
   'guides/updates.md#graceful-shutdown': 'SIGTERM, stop_grace_period, drain connections',

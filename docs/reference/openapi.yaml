@@ -6953,6 +6953,12 @@ paths:
           schema:
             type: integer
             format: int64
+        - name: keepContainers
+          in: query
+          description: If the update changes only `ForceUpdate`, tasks with the Compose life cycle restart in their containers.
+          required: false
+          schema:
+            type: boolean
       requestBody:
         required: true
         content:
@@ -9036,6 +9042,9 @@ components:
           description: The number of the step that the task runs, from 1, or 0 for a one-off task. Such a task has no `Slot`.
           type: integer
           format: int64
+        ExitOf:
+          description: Set if the task only records an earlier run of the task with this ID, which has restarted in its container.
+          type: string
         Status:
           type: object
           properties:
@@ -9058,8 +9067,12 @@ components:
                 - ListensElsewhere
               additionalProperties: true
             ReadyAt:
-              description: When the running task first became ready, in the format of `Timestamp`.
+              description: When the task first became ready, in the format of `Timestamp`.
               type: string
+            Restarts:
+              description: How often the node has started the task's container again.
+              type: integer
+              format: int64
             Importing:
               description: True while the task has new data, and has not listened on a TCP port yet.
               type: boolean
