@@ -2,7 +2,7 @@ import { GIT_DEPLOY_COMMAND } from '../shared/git/protocol.ts';
 import { UnknownWordError, UsageError } from './command-line/arguments.ts';
 import { LOADERS } from './commands/by-name.ts';
 import { errorText } from './files/io/file-error.ts';
-import { printError, printText } from './output/io/output.ts';
+import { printError, printText, warn } from './output/io/output.ts';
 import { InterruptedError } from './terminal/interrupted-error.ts';
 import { disableColors } from './terminal/io/colors.ts';
 
@@ -41,6 +41,10 @@ async function run(args: readonly string[]): Promise<void> {
   const { destinationOf } = await import('./engine/io/destination.ts');
   const engine = engineFor(command, () => destinationOf(flags), flags.stale === true);
   await command.run({ engine, flags, rest });
+  if (flags.stale === true)
+    warn(
+      'this is the last state that the manager has received, so tasks that it lists as running may have stopped. Without a leader, "shoal status" shows what a host observes',
+    );
 }
 
 // Exit quietly when a reader such as `head` closes the pipe. Other programs are killed by SIGPIPE in that case, but

@@ -24,21 +24,24 @@ export const status = command({
   async run({ engine, flags }) {
     const facts = await readStatus(engine);
     const project = await projectAmong(facts.services, flags);
-    const services = project === undefined ? [] : membersOf(facts.services, project);
+    const services = project === undefined ? [] : membersOf(facts.services ?? [], project);
+    // A host without a manager has only its own tasks.
+    const isDeployed =
+      services.length > 0 || facts.local?.Tasks.some(({ Stack }) => Stack === project);
     // A script gets the whole cluster in every directory.
-    const isNarrowed = isTerminal() && !flags.all && flags.format !== 'json' && services.length > 0;
+    const isNarrowed = isTerminal() && !flags.all && flags.format !== 'json' && isDeployed;
     const [release, tasks] =
       project !== undefined && facts.isCurrent
         ? await Promise.all([
             readNewestRelease(engine, project),
             isNarrowed ? readStackTasks(engine, project) : undefined,
           ])
-        : [];
+        : [undefined, isNarrowed ? [] : undefined];
     const result = statusOf({ ...facts, release }, project);
     const shown =
       tasks && result.Project ? projectView(result, result.Project, services, tasks) : result;
-    // The manager's clock has set the times, so the ages do not depend on this machine's clock.
-    const nowMs = facts.problems === undefined ? Date.now() : Date.parse(facts.problems.Now);
+    // The host's clock has set the times, so the ages do not depend on this machine's clock.
+    const nowMs = Date.parse(facts.problems.Now);
     printOutput(flags, { json: result, text: statusText(shown, nowMs, flags.all) });
     exitWith(EXIT_CODES[result.Health]);
   },

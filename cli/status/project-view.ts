@@ -24,7 +24,8 @@ export function projectView(
 ): ProjectView {
   const { Stack: stack } = project;
   const losses = status.ServerLoss?.filter(({ Stack }) => Stack === stack) ?? [];
-  const nodes = nodesOf(status, losses, tasks);
+  // Without a leader, the nodes of the project's tasks are unknown.
+  const nodes = status.Quorum ? nodesOf(status, losses, tasks) : status.Nodes;
   const ids = new Set([...nodes, ...services].map(({ ID }) => ID));
   const volumes = new Set(
     services.flatMap(({ Spec }) =>
@@ -32,7 +33,9 @@ export function projectView(
     ),
   );
   const hosts = new Set(
-    project.Services.flatMap(({ URLs }) => URLs).map((url) => /^https:\/\/([^/:]+)/.exec(url)?.[1]),
+    project.Services?.flatMap(({ URLs }) => URLs).map(
+      (url) => /^https:\/\/([^/:]+)/.exec(url)?.[1],
+    ),
   );
   // Several stacks can share a volume or a certificate, which then belongs to another stack or to none.
   const isOwn = ({ Object: { Type, ID, Name, Stack } }: ProblemJson) =>
@@ -42,7 +45,7 @@ export function projectView(
     (Type === 'volume' && volumes.has(Name)) ||
     (Type === 'certificate' && hosts.has(Name));
   const problems = status.Problems.filter(isOwn);
-  const operations = status.Operations.filter(({ Kind, Object: subject }) => {
+  const operations = status.Operations?.filter(({ Kind, Object: subject }) => {
     if (subject === undefined || ids.has(subject.ID)) return true;
     if (Kind === 'release') return subject.Name === stack;
     const names = Kind.startsWith('volume-') ? subject.Name.split(', ') : [];
@@ -50,17 +53,21 @@ export function projectView(
   });
   return {
     ...status,
+    ...(status.Host && {
+      Host: { ...status.Host, Tasks: status.Host.Tasks.filter(({ Stack }) => Stack === stack) },
+    }),
     Nodes: nodes,
     Stacks: [],
     Services: [],
     Project: {
       ...withoutReportedVisits(project, problems),
-      Services: project.Services.map((one) => ({ ...one, URLs: withPortRanges(one.URLs) })),
+      Services:
+        project.Services?.map((one) => ({ ...one, URLs: withPortRanges(one.URLs) })) ?? null,
     },
     ...(status.Git && { Git: status.Git.filter(({ Stack }) => Stack === stack) }),
     ServerLoss: losses.map((loss) => (isAdvised(loss, problems) ? { ...loss, Advice: '' } : loss)),
     Imbalances: status.Imbalances?.filter(({ ServiceID }) => ids.has(ServiceID)) ?? null,
-    Operations: operations,
+    Operations: operations ?? null,
     Problems: status.Problems && problems,
     Omitted: {
       Nodes: status.Nodes.length - nodes.length,

@@ -1,6 +1,7 @@
 import { type ProblemGroup, problemGroups } from '../../shared/dashboard/problem-groups.ts';
 import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
+import type { LocalTaskJson } from '../../shared/docker/api/local-tasks.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson } from '../../shared/docker/api/problems.ts';
 import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
@@ -52,13 +53,14 @@ export function statusText(status: Status | ProjectView, nowMs: number, showsAll
       section(unhealthyFirst(status.Nodes), limits, 'node', nodeTable),
       omitted?.Nodes && status.Nodes.length > 0 ? moreText(omitted.Nodes, 'other node') : '',
     ],
-    section(unhealthyFirst(status.Stacks), limits, 'stack', (shown) =>
+    section(unhealthyFirst(status.Stacks ?? []), limits, 'stack', (shown) =>
       workloadTable('STACK', shown, limits),
     ),
-    section(unhealthyFirst(status.Services), limits, 'service', (shown) =>
+    section(unhealthyFirst(status.Services ?? []), limits, 'service', (shown) =>
       workloadTable('SERVICE', shown, limits),
     ),
     projectText(status, limits),
+    hostText(status, limits),
     releaseText(status, limits),
     section(status.Git ?? [], limits, 'stack', (shown) =>
       asLines(
@@ -77,7 +79,7 @@ export function statusText(status: Status | ProjectView, nowMs: number, showsAll
         .map((line) => [withAdviceStyle(printable(line)), '\n']),
     ),
     imbalanceText(status, limits),
-    section(status.Operations, limits, 'operation', (shown) => operationTable(shown, nowMs)),
+    section(status.Operations ?? [], limits, 'operation', (shown) => operationTable(shown, nowMs)),
     problemsText(status.Problems, limits, nowMs),
     asLines([resultText(status), ...elsewhereLines(omitted?.Problems ?? [])]),
   ];
@@ -102,11 +104,27 @@ function moreText(count: number, noun: string): Styled {
 }
 
 function projectText({ Project }: Status, limits: Limits): Styled {
-  if (Project === undefined) return '';
+  if (!Project?.Services) return '';
   const stack = printable(Project.Stack);
   if (Project.Services.length === 0) return `This project's stack ${stack} is not deployed.\n`;
   return section(unhealthyFirst(Project.Services), limits, 'service', (shown) =>
     workloadTable(`SERVICE OF ${stack}`, shown, limits),
+  );
+}
+
+/** Returns the tasks that the host observes without a leader. Those that do not run come first. */
+function hostText(status: Status | ProjectView, limits: Limits): Styled {
+  if (status.Host === undefined) return '';
+  const { Hostname, Tasks } = status.Host;
+  const owner = 'Omitted' in status ? ` of ${status.Project?.Stack}` : '';
+  if (Tasks.length === 0) return `${printable(`${Hostname} has no tasks${owner}`)}.\n`;
+  const rank = ({ State }: LocalTaskJson) => Number(State === 'running' || State === 'complete');
+  const tasks = Tasks.toSorted((a, b) => rank(a) - rank(b));
+  return section(tasks, limits, 'task', (shown) =>
+    styledTable(
+      [`TASK ON ${printable(Hostname)}`, 'STATE', 'RESTARTS', 'DETAIL'],
+      shown.map(({ Name, State, Restarts, Detail }) => [Name, State, `${Restarts}`, Detail]),
+    ),
   );
 }
 
@@ -143,8 +161,8 @@ function exposedFirst({ ServerLoss }: Status) {
 }
 
 function noQuorumText({ KnownAt }: Status, nowMs: number): string {
-  const when = KnownAt === undefined ? 'last knew' : `knew ${since(KnownAt, nowMs)} ago`;
-  return `NO QUORUM: this manager cannot reach a leader. This is what it ${when}.`;
+  const contact = KnownAt === undefined ? '' : ` (last contact ${since(KnownAt, nowMs)} ago)`;
+  return `NO QUORUM: this host cannot reach a leader${contact}. The other nodes and their tasks are unknown.`;
 }
 
 function nodeTable(nodes: readonly NodeStatus[]): Styled {
@@ -162,7 +180,7 @@ function workloadTable(heading: string, entries: readonly WorkloadStatus[], { ur
       more > 0 && index === urls - 1 ? `${url} (and ${more} more)` : url,
     );
     return [
-      [Name, `${RunningTasks}/${ExpectedTasks}`, problemsCell(entry), first],
+      [Name, `${RunningTasks ?? '?'}/${ExpectedTasks}`, problemsCell(entry), first],
       ...others.map((url) => ['', '', '', url]),
     ];
   });
@@ -221,16 +239,16 @@ function groupLines({ problems, remedy }: ProblemGroup, count: number, nowMs: nu
 function resultText(status: Status | ProjectView): Styled {
   const { Health, Problems, Stacks, Services, Project } = status;
   if (Health === 'unknown')
-    return styled(STYLES.unknown, 'Health: unknown, because there is no quorum');
+    return styled(STYLES.unknown, 'Health: unknown, because this host cannot reach a leader');
   const project = 'Omitted' in status ? Project : undefined;
   const subject = project ? `Health of ${printable(project.Stack)}` : 'Health';
   const severity = severest(Problems);
   if (severity !== undefined)
     return styled(STYLES[severity], `${subject}: ${countsText(Problems)}`);
   // Missing tasks become a problem only after a delay, so that a restart or an update is not one.
-  const missing = (project?.Services ?? [...Stacks, ...Services])
+  const missing = (project?.Services ?? [...(Stacks ?? []), ...(Services ?? [])])
     .filter((entry) => entry.Health === 'healthy')
-    .reduce((sum, entry) => sum + Math.max(0, entry.ExpectedTasks - entry.RunningTasks), 0);
+    .reduce((sum, entry) => sum + Math.max(0, entry.ExpectedTasks - (entry.RunningTasks ?? 0)), 0);
   return missing > 0
     ? styled(
         'heading',

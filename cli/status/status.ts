@@ -4,6 +4,7 @@ import { nodeState } from '../../shared/dashboard/node-state.ts';
 import { compareNames } from '../../shared/dashboard/tasks.ts';
 import type { GitSourceJson } from '../../shared/docker/api/git.ts';
 import type { ImbalanceJson } from '../../shared/docker/api/imbalances.ts';
+import type { LocalTaskJson, LocalTasksJson } from '../../shared/docker/api/local-tasks.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemJson, ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { ReleaseJson } from '../../shared/docker/api/release.ts';
@@ -16,14 +17,17 @@ import { shortName } from '../project/service-names.ts';
 import { serviceUrls, type UrlBase } from '../stack/report/urls.ts';
 
 export type StatusFacts = Readonly<{
-  /** False if the manager has no leader, so that the facts come from its own replica. */
+  /** False if the host has no leader. `nodes` and `services` then come from its manager's own replica. */
   isCurrent: boolean;
   nodes: readonly NodeJson[];
-  services: readonly ServiceJson[];
+  /** Undefined if the host has no manager that responds. */
+  services: readonly ServiceJson[] | undefined;
   urlBase: UrlBase;
-  operations: readonly OperationJson[];
   problems: ProblemsJson;
+  /** What the host observes by itself. Undefined with a leader. */
+  local?: LocalTasksJson | undefined;
   /** Undefined without a leader. */
+  operations?: readonly OperationJson[] | undefined;
   serverLoss?: readonly ServerLossJson[] | undefined;
   imbalances?: readonly ImbalanceJson[] | undefined;
   git?: readonly GitSourceJson[] | undefined;
@@ -47,14 +51,16 @@ export type Status = Readonly<{
   Quorum: boolean;
   /** Without a quorum, when the manager last had contact with a leader. */
   KnownAt?: string;
+  /** Without a quorum, the host that has responded, and the tasks that it observes. */
+  Host?: Readonly<{ ID: string; Hostname: string; Tasks: readonly LocalTaskJson[] }>;
   Nodes: readonly NodeStatus[];
-  Stacks: readonly WorkloadStatus[];
+  Stacks: readonly WorkloadStatus[] | null;
   /** The services that belong to no stack. */
-  Services: readonly WorkloadStatus[];
+  Services: readonly WorkloadStatus[] | null;
   /** The stack of the project, with its services by their names in the Compose file. Absent outside a project. */
   Project?: Readonly<{
     Stack: string;
-    Services: readonly WorkloadStatus[];
+    Services: readonly WorkloadStatus[] | null;
     /** The newest release, if it has a verdict. */
     Release?: Pick<ReleaseJson, 'Number' | 'State' | 'Modified' | 'Verdict'>;
   }>;
@@ -62,7 +68,7 @@ export type Status = Readonly<{
   Git?: readonly GitSourceJson[];
   ServerLoss: readonly ServerLossJson[] | null;
   Imbalances: readonly ImbalanceJson[] | null;
-  Operations: readonly OperationJson[];
+  Operations: readonly OperationJson[] | null;
   Problems: readonly ProblemJson[];
 }>;
 
@@ -78,7 +84,8 @@ export type NodeStatus = Readonly<{
 
 export type WorkloadStatus = Readonly<{
   Name: string;
-  RunningTasks: number;
+  /** Null without a quorum. */
+  RunningTasks: number | null;
   ExpectedTasks: number;
   URLs: readonly string[];
   Health: Health;
@@ -86,13 +93,15 @@ export type WorkloadStatus = Readonly<{
 
 /** `project` only adds the services and the release of that stack. It changes no other field. */
 export function statusOf(facts: StatusFacts, project?: string): Status {
-  const { isCurrent, nodes, services, urlBase, operations, release } = facts;
+  const { isCurrent, services, urlBase, operations, release, local } = facts;
   const problems = facts.problems.Problems;
   const healthOf = (isOwn: (object: ProblemJson['Object']) => boolean): Health =>
-    severest(problems.filter((one) => isOwn(one.Object))) ?? (isCurrent ? 'healthy' : 'unknown');
+    isCurrent ? (severest(problems.filter((one) => isOwn(one.Object))) ?? 'healthy') : 'unknown';
   const workload = (Name: string, members: readonly ServiceJson[], Health: Health) => ({
     Name,
-    RunningTasks: sum(members.map(({ ServiceStatus }) => ServiceStatus?.RunningTasks ?? 0)),
+    RunningTasks: isCurrent
+      ? sum(members.map(({ ServiceStatus }) => ServiceStatus?.RunningTasks ?? 0))
+      : null,
     ExpectedTasks: sum(members.map(expectedTasks)),
     URLs: serviceUrls(members, urlBase),
     Health,
@@ -103,38 +112,47 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
       [service],
       healthOf(({ ID }) => ID === service.ID),
     );
-  const stacks = Map.groupBy(services, ({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? '');
+  const stacks = Map.groupBy(services ?? [], ({ Spec }) => Spec.Labels?.[STACK_LABEL] ?? '');
   const separate = stacks.get('') ?? [];
   stacks.delete('');
-  const draining = operations.flatMap(
+  const ifKnown = (entries: WorkloadStatus[]) => (services ? entries.sort(byName) : null);
+  const draining = (operations ?? []).flatMap(
     ({ Kind, Object: node }) => (Kind === 'drain' && node?.ID) || [],
   );
+  const nodes = facts.nodes.map((node) => ({
+    ID: node.ID,
+    Hostname: hostnameOf(node),
+    Role: isCurrent && node.ManagerStatus?.Leader ? 'leader' : node.Spec.Role,
+    State: nodeState(node, draining.includes(node.ID)),
+    Address: node.Status.Addr ?? '',
+    EngineVersion: node.Description.Engine?.EngineVersion ?? '',
+    Health: healthOf(({ Type, ID }) => Type === 'node' && ID === node.ID),
+  }));
   const { KnownAt } = facts.problems;
   return {
-    Health: isCurrent ? healthOf(() => true) : 'unknown',
+    Health: healthOf(() => true),
     Quorum: isCurrent,
     ...(KnownAt !== undefined && { KnownAt }),
-    Nodes: nodes
-      .map((node) => ({
-        ID: node.ID,
-        Hostname: hostnameOf(node),
-        Role: isCurrent && node.ManagerStatus?.Leader ? 'leader' : node.Spec.Role,
-        State: nodeState(node, draining.includes(node.ID)),
-        Address: node.Status.Addr ?? '',
-        EngineVersion: node.Description.Engine?.EngineVersion ?? '',
-        Health: healthOf(({ Type, ID }) => Type === 'node' && ID === node.ID),
-      }))
-      .sort((a, b) => compareNames(a.Hostname, b.Hostname)),
-    Stacks: [...stacks]
-      .map(([name, members]) =>
+    ...(local && {
+      Host: {
+        ID: local.Node.ID,
+        Hostname: local.Node.Hostname,
+        Tasks: local.Tasks.toSorted(byName),
+      },
+    }),
+    Nodes: (isCurrent ? nodes : unobservedNodes(nodes, local)).sort((a, b) =>
+      compareNames(a.Hostname, b.Hostname),
+    ),
+    Stacks: ifKnown(
+      [...stacks].map(([name, members]) =>
         workload(
           name,
           members,
           healthOf(({ Stack }) => Stack === name),
         ),
-      )
-      .sort(byName),
-    Services: separate.map((service) => single(service.Spec.Name, service)).sort(byName),
+      ),
+    ),
+    Services: ifKnown(separate.map((service) => single(service.Spec.Name, service))),
     ...(project !== undefined && {
       Project: {
         Stack: project,
@@ -146,17 +164,33 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
             Verdict: release.Verdict,
           },
         }),
-        Services: (stacks.get(project) ?? [])
-          .map((service) => single(shortName(service.Spec.Name, project), service))
-          .sort(byName),
+        Services: ifKnown(
+          (stacks.get(project) ?? []).map((service) =>
+            single(shortName(service.Spec.Name, project), service),
+          ),
+        ),
       },
     }),
     ...(facts.git?.[0] && { Git: facts.git }),
     ServerLoss: facts.serverLoss ?? null,
     Imbalances: facts.imbalances ?? null,
-    Operations: operations,
+    Operations: operations ?? null,
     Problems: problems,
   };
+}
+
+/** Returns the nodes without a state, because only a leader has it. A host without a manager has only its peers. */
+function unobservedNodes(
+  stored: readonly NodeStatus[],
+  local: LocalTasksJson | undefined,
+): NodeStatus[] {
+  const peers = local?.Peers.map((peer) => ({ ...peer, Role: 'unknown', EngineVersion: '' })) ?? [];
+  const nodes = stored.length > 0 || local === undefined ? stored : [local.Node, ...peers];
+  return nodes.map((node) => ({
+    ...node,
+    State: node.ID === local?.Node.ID ? 'disconnected' : 'unknown',
+    Health: 'unknown',
+  }));
 }
 
 /** Returns the highest severity. Advice does not count. */
@@ -170,6 +204,6 @@ function sum(counts: readonly number[]): number {
   return counts.reduce((total, count) => total + count, 0);
 }
 
-function byName(a: WorkloadStatus, b: WorkloadStatus): number {
+function byName(a: Readonly<{ Name: string }>, b: Readonly<{ Name: string }>): number {
   return compareNames(a.Name, b.Name);
 }

@@ -15,7 +15,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: 'The cluster has no leader: containers keep running, but services cannot be changed and failed tasks are not replaced'
+          summary: 'The cluster has no leader: services cannot be changed, and no task can move to another node'
       - alert: ShoalDiskPressure
         expr: shoal_disk_pressure == 1
         for: 1m

@@ -6238,6 +6238,26 @@ paths:
                 type: string
         default:
           $ref: '#/components/responses/Error'
+  /local-tasks:
+    get:
+      operationId: LocalTaskList
+      tags:
+        - Host
+      summary: List the tasks that this host observes
+      description: Needs no manager, and also works on a worker.
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: This host's tasks.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/LocalTasks'
+        default:
+          $ref: '#/components/responses/Error'
   /doctor:
     get:
       operationId: Doctor
@@ -10811,6 +10831,66 @@ components:
       required:
         - Nodes
         - Warnings
+    LocalTasks:
+      description: The response of `GET /local-tasks`, which has only what the host observes by itself.
+      type: object
+      properties:
+        Now:
+          type: string
+          format: date-time
+          description: The host's time.
+        Node:
+          type: object
+          properties:
+            ID:
+              type: string
+            Hostname:
+              type: string
+            Role:
+              type: string
+              enum:
+                - manager
+                - worker
+            Address:
+              type: string
+            EngineVersion:
+              type: string
+          required:
+            - ID
+            - Hostname
+            - Role
+            - Address
+            - EngineVersion
+        DisconnectedAt:
+          type: string
+          format: date-time
+          description: When the host lost its session with the managers, or when shoald started if it has had none. Absent during a session.
+        Peers:
+          description: The other nodes that the host's networks had at its last contact with a manager. Their state is unknown.
+          type: array
+          items:
+            type: object
+            properties:
+              ID:
+                type: string
+              Hostname:
+                type: string
+              Address:
+                type: string
+            required:
+              - ID
+              - Hostname
+              - Address
+        Tasks:
+          description: The host's tasks that the caller is allowed to read, without those that have ended as intended.
+          type: array
+          items:
+            $ref: '#/components/schemas/LocalTask'
+      required:
+        - Now
+        - Node
+        - Peers
+        - Tasks
     Finding:
       description: One finding in the response of `GET /doctor`.
       type: object
@@ -11854,6 +11934,46 @@ components:
       required:
         - ID
         - Hostname
+    LocalTask:
+      type: object
+      properties:
+        ID:
+          type: string
+        Name:
+          description: The service's name and the slot, such as `shop_web.2`.
+          type: string
+        ServiceID:
+          type: string
+        Stack:
+          type: string
+        State:
+          description: A task is `running` only while it accepts traffic. It is `unready` while its process runs without that.
+          type: string
+          enum:
+            - waiting
+            - starting
+            - unready
+            - running
+            - complete
+            - stopped
+            - failed
+        Restarts:
+          type: integer
+          format: int64
+          description: The number of times that the host has restarted the task's container.
+        Detail:
+          description: Why the task waits, is not ready or has ended. Empty if there is no such reason.
+          type: string
+        Reason:
+          description: The code of `Detail`, if it has one.
+          $ref: '#/components/schemas/Reason'
+      required:
+        - ID
+        - Name
+        - ServiceID
+        - State
+        - Restarts
+        - Detail
     InputResult:
       type: object
       properties:

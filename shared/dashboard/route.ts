@@ -19,7 +19,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
     'cluster/(alert-sinks|backups|volume-replacements)',
     'cluster/(backup-schedule|disk-usage|ingress|service-usage|usage-history|volume-locations)',
     'containers/json',
-    'logs',
+    'logs|local-tasks',
     'users|tokens',
     `git|stacks/${NAME}/git`,
     `services/${NAME}(/logs|/autoscale|/explain|/failures)?`,

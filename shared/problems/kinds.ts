@@ -496,7 +496,7 @@ const TABLE = {
     subject: 'cluster',
     severity: 'critical',
     condition:
-      'The manager that your client is connected to cannot reach a leader. No alert can be sent for this problem.',
+      'The node that your client is connected to cannot reach a leader. No alert can be sent for this problem.',
     delayMs: 0,
     remedy:
       'start or reconnect the other managers, so that more than half of them are online. If they are gone for good, run "shoal cluster create --force-new-cluster" on a remaining one',

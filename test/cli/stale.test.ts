@@ -13,7 +13,9 @@ test('--stale reads state without a leader, and only list commands accept it', a
     promisify(execFile)(process.execPath, [CLI, '--host', `unix://${host.socketPath}`, ...args]);
   const { stdout } = await shoal('network', 'ls', '--stale');
   t.regex(stdout, /ingress/);
-  t.regex((await shoal('service', 'ls', '--stale')).stdout, /^ID/);
+  const services = await shoal('service', 'ls', '--stale');
+  t.regex(services.stdout, /^ID/);
+  t.regex(services.stderr, /may have stopped/);
   await t.throwsAsync(shoal('network', 'ls'), { message: /no leader/ });
   await t.throwsAsync(shoal('network', 'create', 'x', '--stale'), {
     message: /only list commands/,

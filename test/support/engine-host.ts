@@ -36,6 +36,7 @@ import type {
   ControlClient,
   HostFacts,
   LocalNodeStatus,
+  LocalObserver,
   Membership,
   ObjectKind,
   ObjectOf,
@@ -235,6 +236,12 @@ export class EngineHost {
   /** Cluster networks that this host reports when it acts as a worker. */
   joinedNetworks: Network[] = [];
   clusterVolumePresence: ClusterVolumePresence = 'possible';
+  observer: LocalObserver = {
+    disconnectedAtMs: undefined,
+    isLeaderless: false,
+    tasks: () => [],
+    visitorProblem: async () => undefined,
+  };
   volumeNameLookups = 0;
   volumeUsersError: Error | undefined;
   apparmor: ApparmorStatus = { isAvailable: false, warnings: [] };
@@ -733,6 +740,7 @@ export class EngineHost {
       },
       clusterInfo: () => this.control.getCluster(),
       networks: () => this.joinedNetworks,
+      observer: () => this.observer,
       networkPeers: () => [],
       expectRestart: () => false,
       expectHandover: () => undefined,

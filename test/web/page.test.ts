@@ -518,7 +518,11 @@ test.serial('the dashboard reports an unreachable manager and reconnects', async
   await dialog.getByText('The usage is unknown').waitFor();
   await page.keyboard.press('Escape');
   await dialog.waitFor({ state: 'detached' });
-  host.localStatus = localStatus;
+  const { observer } = host;
+  host.observer = { ...observer, disconnectedAtMs: Date.now() };
+  await page.getByText('The other nodes and their tasks are unknown').waitFor();
+  t.false(await row(page, 'services', 'web').isVisible());
+  Object.assign(host, { localStatus, observer });
   await page.getByRole('alert').waitFor({ state: 'detached' });
   complaints.length = 0; // The browser logs every failed response.
 });

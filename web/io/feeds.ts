@@ -1,6 +1,7 @@
 import type { ContainerJson } from '../../shared/docker/api/container.ts';
 import type { EventJson, NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { AutoscalingJson, NodeLoadJson } from '../../shared/docker/api/extensions.ts';
+import type { LocalTasksJson } from '../../shared/docker/api/local-tasks.ts';
 import type { OperationJson } from '../../shared/docker/api/operations.ts';
 import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { FileJson, NodeJson, ServiceJson } from '../../shared/docker/api/swarm.ts';
@@ -18,6 +19,8 @@ export type Overview = Readonly<{
   scaled: readonly AutoscalingJson[];
   /** The reason why the displayed cluster state is stale, or empty if it is current. */
   problem: string;
+  /** What the host observes by itself. Set only while it cannot reach a leader. */
+  local?: LocalTasksJson | undefined;
 }>;
 
 const RETRY_MS = 2_000;
@@ -79,6 +82,10 @@ export function watchCluster(onUpdate: (overview: Overview) => void, signal: Abo
     } catch (error) {
       known = undefined; // The next response may come from a restored cluster, whose versions are unrelated.
       now = { ...now, problem: messageOf(error) };
+      // The next request can take until its timeout if the host is down.
+      if (!signal.aborted) onUpdate(now);
+      const local = await get<LocalTasksJson>('local-tasks', signal).catch(() => undefined);
+      now = { ...now, local: local?.DisconnectedAt === undefined ? undefined : local };
     }
     if (!signal.aborted) onUpdate(now);
   };

@@ -14,6 +14,7 @@ import { Confirm } from './dialog.ts';
 import { StacksPage } from './git-list.ts';
 import { Icon } from './icons.ts';
 import { lazy } from './lazy.ts';
+import { LocalTasks } from './local-tasks.ts';
 import { LostManager } from './lost-manager.ts';
 import { MaintenanceBanner, useMaintenance } from './maintenance.ts';
 import { Navigation, TITLES } from './navigation.ts';
@@ -42,7 +43,7 @@ const NewService = lazy(async () => (await import('./new-service.ts')).NewServic
 const CREATING_PAGES: readonly PageName[] = ['overview', 'stacks', 'services'];
 
 export function App() {
-  const [{ cluster, scaled, problem }, setSeen] = useState<Seen>({
+  const [{ cluster, scaled, problem, local }, setSeen] = useState<Seen>({
     cluster: undefined,
     scaled: [],
     problem: '',
@@ -76,13 +77,16 @@ export function App() {
       confirm: setAction,
       query: search.trim().toLowerCase(),
     };
+  // Open dialogs keep the last known state, because they can have unsaved input.
+  const counted = local ? undefined : cluster;
+  const showsLocal = local !== undefined && !(shared && route.page === 'containers');
   const badges = {
-    overview: faultsOf(cluster?.problems).length,
-    services: cluster?.services.filter(({ level }) => level === 'bad').length ?? 0,
+    overview: faultsOf(counted?.problems).length,
+    services: counted?.services.filter(({ level }) => level === 'bad').length ?? 0,
   };
   return h(
     'div',
-    { class: problem === '' ? 'app' : 'app old' },
+    { class: problem === '' || local ? 'app' : 'app old' },
     h(Navigation, { page: route.page, badges, session }),
     h(
       'div',
@@ -106,12 +110,19 @@ export function App() {
         ),
         shared && CREATING_PAGES.includes(route.page) && h(CreateButtons, { shared }),
       ),
-      h(LostManager, { problem, others: session?.others ?? [], hasShown: cluster !== undefined }),
+      h(LostManager, {
+        problem,
+        others: session?.others ?? [],
+        hasShown: cluster !== undefined,
+        isLeaderless: local !== undefined,
+      }),
       h(MaintenanceBanner, { status: maintenance }),
       h(
         'main',
         { 'aria-busy': shared === undefined && problem === '' },
-        shared && h(Page, { route, shared, scaled, events, problem }),
+        showsLocal
+          ? h(LocalTasks, { local })
+          : shared && h(Page, { route, shared, scaled, events, problem }),
       ),
     ),
     shared && h(OutdatedReason.Provider, { value: problem }, h(OpenDialog, { route, shared })),

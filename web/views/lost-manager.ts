@@ -8,10 +8,12 @@ type Props = Readonly<{
   others: readonly OtherManager[];
   /** Whether the page shows any data, even if it is stale. */
   hasShown: boolean;
+  /** Whether the page shows what the host observes without a leader. */
+  isLeaderless: boolean;
 }>;
 
 /** Shows a banner while the data is stale, and fails over to another manager if this one stays unreachable. */
-export function LostManager({ problem, others, hasShown }: Props) {
+export function LostManager({ problem, others, hasShown, isLeaderless }: Props) {
   const [from, setFrom] = useState(movedFrom);
   const isLost = problem !== '';
   useEffect(() => {
@@ -25,10 +27,11 @@ export function LostManager({ problem, others, hasShown }: Props) {
   }, [isLost, others]);
   if (isLost) {
     const what = others.length === 0 ? 'Retrying…' : 'Retrying, and checking the other managers…';
+    const heading = hasShown ? 'Data may be outdated. ' : 'No data. ';
     return h(
       'p',
       { class: 'banner', role: 'alert' },
-      h('strong', null, hasShown ? 'Data may be outdated. ' : 'No data. '),
+      h('strong', null, isLeaderless ? 'No leader. ' : heading),
       `${problem}. ${what}`,
       others.map(({ url }) => h('a', { key: url, href: url + location.hash }, new URL(url).host)),
     );

@@ -170,7 +170,7 @@ function nodeFindings(nodes: readonly ClusterNode[]): Finding[] {
       .slice(0, 2)
       .join(' ');
     const text =
-      'the cluster has only one manager: while it is down, services cannot be changed and failed tasks are not replaced';
+      'the cluster has only one manager: while it is down, services cannot be changed and no task can move to another node';
     found.push(
       nodes.length < 3
         ? ok('quorum', text)

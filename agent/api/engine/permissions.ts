@@ -77,6 +77,8 @@ export const UNRESTRICTED_ROUTES: ReadonlySet<string> = new Set([
   'GET /services/{id}/failures',
   'GET /recommendations',
   'GET /problems',
+  // The handler returns only the tasks that the caller is allowed to read.
+  'GET /local-tasks',
   'POST /services/check',
   'POST /services/plan',
   'POST /services/{id}/plan',

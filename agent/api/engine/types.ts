@@ -60,6 +60,8 @@ import type {
   NodeAvailability,
   NodeDescription,
   StoreObject,
+  Task,
+  TaskStatus,
   VolumeReplacement,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
@@ -174,9 +176,30 @@ export type ReaddressRequest = Readonly<{
   managers: Record<string, string>;
 }>;
 
+export type LocalTask = Readonly<{
+  task: Task;
+  /** Undefined until the task's runner has reported a status. The status in `task` can date from before a reboot. */
+  status: TaskStatus | undefined;
+  /** False if the task has no container, and only a manager's assignments can create one. */
+  hasRunner: boolean;
+}>;
+
+/** What this host observes without a manager. */
+export type LocalObserver = Readonly<{
+  /** The time at which the last session ended, or else at which the daemon started. Undefined during a session. */
+  disconnectedAtMs: number | undefined;
+  /** Whether the node has lost its session, or has given up waiting for its first one. */
+  isLeaderless: boolean;
+  tasks(): readonly LocalTask[];
+  /** Returns a reason if the node has no session and can serve no visitor at all. */
+  visitorProblem(): Promise<string | undefined>;
+}>;
+
 /** This host's membership in a cluster; implemented by the node supervisor (agent/cluster/node). */
 export interface Membership {
   localStatus(): LocalNodeStatus;
+  /** Returns what this host observes without a manager. Undefined outside a cluster, and while the node is locked. */
+  observer(): LocalObserver | undefined;
   /**
    * Creates a cluster and returns the node id once the manager responds. Throws ShoalError `unavailable` with Docker's
    * message if this host already belongs to a cluster.

@@ -27,6 +27,7 @@ import type { InboundMonitor } from './inbound.ts';
 import type { Watch } from './incarnation.ts';
 import type { Member } from './membership-ports.ts';
 import type { MoveImages } from './move-images.ts';
+import type { NodeObserver } from './observer.ts';
 import type { QuorumView } from './quorum.ts';
 import type { NodeRecord } from './record.ts';
 import type { CertificateRenewer } from './renewal.ts';
@@ -100,6 +101,7 @@ export type ClusterMemberDeps = Readonly<{
   admission: Admission | undefined;
   /** Returns why the node cannot serve a route or a published port that other nodes can. */
   servingProblem(): string | undefined;
+  observer: NodeObserver;
   /** Returns the CPU time that this process has used or waited for. */
   ownDemandMs(): number;
   meshPeers?: Member['meshPeers'];
@@ -206,6 +208,7 @@ export class ClusterMember implements Member {
       images: (message) => member().#deps.serviceImages.receive(message),
       connected: (isConnected) => {
         member().#hasSession = isConnected;
+        member().observer.setConnected(isConnected);
         member().#deps.dataPlane.mesh?.setConnected(isConnected);
         if (isConnected) member().#connected.resolve();
         else member().#deps.serviceImages.disconnected();
@@ -351,7 +354,13 @@ export class ClusterMember implements Member {
   }
 
   servingProblem(): string | undefined {
-    return this.#reboot.problem() ?? this.#deps.servingProblem();
+    // Only a leader ends a planned reboot, but a node that has found none serves its visitors again.
+    const reboot = this.observer.hasStartedAlone ? undefined : this.#reboot.problem();
+    return reboot ?? this.#deps.servingProblem();
+  }
+
+  get observer(): NodeObserver {
+    return this.#deps.observer;
   }
 
   async inboundProblem(recheck?: AbortSignal): Promise<string | undefined> {

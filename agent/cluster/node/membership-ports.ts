@@ -10,7 +10,7 @@ import type { Log } from '../../../shared/log.ts';
 import type { HostRoutes } from '../../../shared/model/network/host-routes.ts';
 import type { IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
 import type { ManagerMode } from '../../../shared/process/manager-start.ts';
-import type { ClusterVolumePresence } from '../../api/engine/types.ts';
+import type { ClusterVolumePresence, LocalObserver } from '../../api/engine/types.ts';
 import type { VolumeSpace } from '../../containers/volume/cluster-mounts.ts';
 import type { FoundImage } from '../../image/found-image.ts';
 import type { MeshPeerStatus } from '../../network/model/mesh.ts';
@@ -80,6 +80,7 @@ export interface Member {
   proxyProblem(): string | undefined;
   /** Returns why a load balancer should avoid this node, such as a planned reboot. */
   servingProblem(): string | undefined;
+  readonly observer: LocalObserver;
   /** Why other nodes cannot connect to this one. With `recheck`, it runs a new check first. */
   inboundProblem(recheck?: AbortSignal): Promise<string | undefined>;
   /** Measures the paths of the mesh. Returns undefined in a cluster without the mesh. */

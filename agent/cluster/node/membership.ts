@@ -436,6 +436,10 @@ export class NodeMembership implements Membership {
     return this.#member?.expectRestart(containerId) ?? false;
   }
 
+  observer() {
+    return this.#member?.observer;
+  }
+
   clusterVolumePresence() {
     return this.#member?.clusterVolumePresence() ?? 'none';
   }

@@ -5,12 +5,18 @@ import type {
   Assignments,
   Host,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { type Network, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Network,
+  type Task,
+  TaskState,
+  type TaskStatus,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import type { LocalTask } from '../../api/engine/types.ts';
 import { removeWithVolumes } from '../../containers/common/remove-container.ts';
 import {
   NO_TASK_DEFAULTS,
@@ -27,6 +33,7 @@ import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from 
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { keepableVolumes } from './kept-volumes.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
+import { localTasksOf } from './local-tasks.ts';
 import { type ContactFile, PartitionGuard } from './partition-guard.ts';
 import {
   fixedHostPorts,
@@ -79,6 +86,8 @@ export class TaskManager {
   readonly #deps: TaskManagerDeps;
   readonly #set = new AssignmentSet();
   readonly #runners = new Map<string, TaskRunner>();
+  /** The last status that each runner has reported. */
+  readonly #reported = new Map<string, TaskStatus>();
   readonly #driverSecrets: DriverSecrets;
   readonly #loadBalancerSync: LoadBalancerSync;
   readonly #guard: PartitionGuard;
@@ -178,7 +187,7 @@ export class TaskManager {
     this.#changeEndpoints(this.#unreachable.setSilent(silent));
   }
 
-  get reach(): Pick<UnreachableEndpoints, 'cutOffNodes' | 'isListed'> {
+  get reach(): Pick<UnreachableEndpoints, 'cutOffNodes' | 'isListed' | 'items'> {
     return this.#unreachable;
   }
 
@@ -327,6 +336,11 @@ export class TaskManager {
     return { containerId, serviceId: task.serviceId, run };
   }
 
+  /** Returns this host's tasks with the state that it observes. This also works while no manager is reachable. */
+  localTasks(): LocalTask[] {
+    return localTasksOf(this.#set.tasks(), (id) => this.#runners.has(id), this.#reported);
+  }
+
   /** Reports whether an assigned task mounts a volume or a host path. */
   hasVolumes(): boolean {
     return this.#set.tasks().some(({ spec }) => spec?.container?.mounts.length);
@@ -430,6 +444,7 @@ export class TaskManager {
         hasBackend: (serviceId) => this.#set.hasBackend(serviceId),
         report: (id, status) => {
           if (isTerminal(status.state)) this.#driverSecrets.release(id);
+          this.#reported.set(id, status);
           this.#statuses.report(task, status);
         },
       },
@@ -442,7 +457,9 @@ export class TaskManager {
       .catch((error) => log.error('task runner failed', { task: task.id, error: messageOf(error) }))
       .finally(() => {
         this.#driverSecrets.release(task.id);
-        if (this.#runners.get(task.id) === runner) this.#runners.delete(task.id);
+        if (this.#runners.get(task.id) !== runner) return;
+        this.#runners.delete(task.id);
+        this.#reported.delete(task.id);
       });
   }
 

@@ -108,14 +108,16 @@ export async function resolveService(
 
 /**
  * Like `findStack` for a report about the whole cluster, whose services are already known. The working directory must not
- * make such a report fail, so a project that cannot be read is only a warning. A stack that the flags select must exist.
+ * make such a report fail, so a project that cannot be read is only a warning. A stack that the flags select must exist,
+ * unless the services are unknown.
  */
 export async function projectAmong(
-  services: readonly ServiceJson[],
+  services: readonly ServiceJson[] | undefined,
   flags: ProjectFlags,
 ): Promise<string | undefined> {
   try {
-    const stack = await stackOf(flags, async (name) => membersOf(services, name));
+    const stack = await stackOf(flags, async (name) => membersOf(services ?? [], name));
+    if (services === undefined) return stack;
     if (stack === undefined || !selectsStack(flags) || membersOf(services, stack).length > 0)
       return stack;
     throw stackNotFound(stack);

@@ -1,4 +1,5 @@
 import type { GitSourceJson } from '../../../shared/docker/api/git.ts';
+import type { LocalTasksJson } from '../../../shared/docker/api/local-tasks.ts';
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
 import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
@@ -12,12 +13,35 @@ import {
   readServerLoss,
 } from '../../engine/io/problems.ts';
 import { readyAddress } from '../../stack/report/urls.ts';
+import { hostOnlyFacts } from '../host-only.ts';
 import type { StatusFacts } from '../status.ts';
 
 type Reader = Pick<Engine, 'get'>;
 
-/** Reads the state of the cluster. If the manager has no leader, reads the manager's own replica. */
+/** Reads the state of the cluster. If the host cannot reach a leader, also reads what it observes by itself. */
 export async function readStatus(engine: Reader): Promise<StatusFacts> {
+  let facts: StatusFacts;
+  try {
+    facts = await readManager(engine);
+  } catch (error) {
+    const local = isUnavailable(error) ? await readLocalTasks(engine) : undefined;
+    // A worker with a session refers the user to the managers.
+    if (local?.DisconnectedAt === undefined) throw error;
+    return hostOnlyFacts(local, local.DisconnectedAt);
+  }
+  return facts.isCurrent ? facts : { ...facts, local: await readLocalTasks(engine) };
+}
+
+/** Returns undefined if the host is locked or in no cluster, or if its version lacks the route. */
+function readLocalTasks(engine: Reader): Promise<LocalTasksJson | undefined> {
+  return engine.get<LocalTasksJson>('/local-tasks').catch((error: unknown) => {
+    if (!(error instanceof EngineError && [404, 503].includes(error.status))) throw error;
+    return undefined;
+  });
+}
+
+/** If the manager has no leader, reads the manager's own replica. */
+async function readManager(engine: Reader): Promise<StatusFacts> {
   const [problems, current] = await Promise.all([
     readProblems(engine),
     readObjects(engine, true).catch((error: unknown) => {
@@ -58,7 +82,7 @@ async function readObjects(
   const [nodes, services, operations, serverLoss, imbalances, git, httpsPort] = await Promise.all([
     engine.get<NodeJson[]>('/nodes'),
     engine.get<ServiceJson[]>('/services?status=true'),
-    engine.get<OperationJson[]>('/cluster/operations'),
+    isCurrent ? engine.get<OperationJson[]>('/cluster/operations') : undefined,
     isCurrent ? readServerLoss(engine) : undefined,
     isCurrent ? readImbalances(engine) : undefined,
     isCurrent ? engine.get<GitSourceJson[]>('/git') : undefined,

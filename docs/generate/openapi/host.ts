@@ -29,6 +29,13 @@ export const HOST: Section = {
       role: 'viewer',
       responses: { 200: text('`ok`'), 503: text('Why the host is not ready.') },
     },
+    'GET /local-tasks': {
+      id: 'LocalTaskList',
+      summary: 'List the tasks that this host observes',
+      description: 'Needs no manager, and also works on a worker.',
+      role: 'viewer',
+      responses: returns("This host's tasks.", ref('LocalTasks')),
+    },
     'GET /doctor': {
       id: 'Doctor',
       summary: 'Diagnose problems on this host',

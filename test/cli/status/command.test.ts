@@ -8,7 +8,14 @@ import type { Status } from '../../../cli/status/status.ts';
 import { updateAction } from '../../../manager/store/tables.ts';
 import type { FindingJson } from '../../../shared/docker/api/extensions.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { BackupSchedule, BackupStatus, ClusterSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  BackupSchedule,
+  BackupStatus,
+  ClusterSpec,
+  Task,
+  TaskState,
+  TaskStatus,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { CLI } from '../../support/cli.ts';
 import { EngineHost } from '../../support/engine-host.ts';
 import { storeProblem } from '../../support/stored-problems.ts';
@@ -111,21 +118,79 @@ test('a terminal gets colors and only the project, and a script gets neither', a
   );
 });
 
-test('status shows the last known state without a quorum, and fails on a worker', async (t) => {
+/** Cuts the host off from the leader. Its task of `shop_web` waits, and its task of `blog_web` runs. */
+function loseLeader(host: EngineHost) {
+  const local = (stack: string, status: Partial<TaskStatus>) => ({
+    task: Task.fromPartial({
+      id: stack,
+      serviceName: `${stack}_web`,
+      serviceLabels: { 'com.docker.stack.namespace': stack },
+      slot: 1,
+      desiredState: TaskState.RUNNING,
+    }),
+    status: TaskStatus.fromPartial(status),
+    hasRunner: true,
+  });
+  const tasks = [
+    local('blog', { state: TaskState.RUNNING, healthy: true }),
+    local('shop', { state: TaskState.READY, restarts: 2, err: 'it needs a secret' }),
+  ];
+  host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
+  const disconnectedAtMs = Date.now();
+  host.observer = { ...host.observer, disconnectedAtMs, isLeaderless: true, tasks: () => tasks };
+}
+
+const inProject = ({ socketPath }: EngineHost, stack: string) =>
+  execute(AS_TERMINAL, { NO_COLOR: '1' }, socketPath, ['status', '--stack', stack]);
+
+test('without a leader, status shows the tasks of the host instead of stored counts', async (t) => {
   const { host, run, web } = await start(t);
   await storeProblem(host, 'route-errors', web, '9% fail');
-  host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
-  const { code, stdout } = await run('status');
+  loseLeader(host);
+  const [{ code, stdout }, json, project] = await Promise.all([
+    run('status'),
+    run('status', '--format', 'json'),
+    inProject(host, 'shop'),
+  ]);
   t.is(code, 5);
   t.regex(stdout, /^NO QUORUM/);
-  t.regex(stdout, /^h1 +manager +ready +unknown /m);
-  t.regex(stdout, /^shop +1\/1 +warning +https:\/\/shop\.test$/m);
-  t.regex(stdout, /no-quorum.*9% fail.*^Health: unknown, because there is no quorum$/ms);
+  t.regex(stdout, /^h1 +manager +disconnected +unknown /m);
+  t.regex(stdout, /^shop +\?\/1 +unknown +https:\/\/shop\.test$/m);
+  t.regex(stdout, /^shop_web\.1 +waiting +2 +it needs a secret\nblog_web\.1 +running +0/m);
+  t.regex(stdout, /no-quorum.*9% fail \(last known state\).*^Health: unknown/ms);
+  t.notRegex(stdout, /1\/1|keep running/);
+  t.like(JSON.parse(json.stdout) as Status, {
+    Host: { Tasks: [{ State: 'running' }, { State: 'waiting', Stack: 'shop' }] },
+    Stacks: [{ RunningTasks: null, ExpectedTasks: 1 }],
+    Operations: null,
+  });
+  t.regex(project.stdout, /^web +\?\/1 .*^shop_web\.1 +waiting/ms);
+  t.notRegex(project.stdout, /blog/);
+});
 
+test('on a worker, status fails during a session, and otherwise shows its tasks', async (t) => {
+  const { host, run } = await start(t);
   host.localStatus = { ...host.localStatus, isManager: false };
-  const onWorker = await run('status');
-  t.like(onWorker, { code: 1, stdout: '' });
-  t.regex(onWorker.stderr, /not a swarm manager/);
+  const connected = await run('status');
+  t.like(connected, { code: 1, stdout: '' });
+  t.regex(connected.stderr, /not a swarm manager/);
+
+  loseLeader(host);
+  const [json, project, doctor] = await Promise.all([
+    run('status', '--format', 'json'),
+    inProject(host, 'shop'),
+    run('doctor'),
+  ]);
+  t.deepEqual([json.code, project.code, doctor.code], [5, 5, 1]);
+  t.like(JSON.parse(json.stdout) as Status, {
+    Nodes: [{ Role: 'worker', State: 'disconnected' }],
+    Stacks: null,
+    Services: null,
+    Problems: [{ Kind: 'no-quorum' }],
+  });
+  t.regex(project.stdout, /^shop_web\.1 +waiting +2 +it needs a secret$/m);
+  t.notRegex(project.stdout, /blog|not deployed/);
+  t.regex(doctor.stdout, /^PROBLEM +quorum +this node has no session/m);
 });
 
 test('doctor and route ls show the problems, but an unrelated one does not fail a new node', async (t) => {

@@ -26,6 +26,7 @@ import { fileRoutes } from './files.ts';
 import { gitRoutes } from './git.ts';
 import { httpRouteRoutes } from './http-routes.ts';
 import { imageRoutes } from './images.ts';
+import { localTaskRoutes } from './local-tasks.ts';
 import { logRoutes } from './logs.ts';
 import { metricsRoutes } from './metrics.ts';
 import { networkMemberRoutes } from './network-members.ts';
@@ -74,6 +75,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...operationRoutes(deps),
     ...failureRoutes(deps),
     ...problemRoutes(deps),
+    ...localTaskRoutes(deps),
     ...autoscaleRoutes(deps),
     ...httpRouteRoutes(deps),
     ...taskRoutes(deps),

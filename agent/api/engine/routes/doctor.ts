@@ -3,7 +3,7 @@ import type { ProblemJson } from '../../../../shared/docker/api/problems.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { certificateAdvice } from '../../doctor/advice.ts';
 import { diskPressureFindings } from '../../doctor/disk-pressure.ts';
-import { warning } from '../../doctor/finding.ts';
+import { problem, warning } from '../../doctor/finding.ts';
 import { byLevel, findings } from '../../doctor/findings.ts';
 import { problemFindings } from '../../doctor/problem-findings.ts';
 import type { Finding } from '../../doctor/types.ts';
@@ -20,6 +20,13 @@ type OfCluster = Readonly<{ problems?: readonly ProblemJson[]; others: readonly 
 const TIMEOUT_MS = 20_000;
 /** Longer than a manager waits for a leader, so that the list of problems can report a missing quorum. */
 const CLUSTER_TIMEOUT_MS = 10_000;
+
+/** A manager without a quorum is reachable, so a worker's other checks do not notice it. */
+const NO_SESSION = problem(
+  'quorum',
+  'this node has no session with a manager, so the state of the cluster is unknown',
+  'run "shoal status" on this node for its own tasks, and on a manager to check the quorum',
+);
 
 /** Route for `shoal doctor`. Docker has no equivalent. */
 export function doctorRoutes(deps: Deps): Route[] {
@@ -43,9 +50,13 @@ async function diagnose(deps: Deps, call: Call): Promise<Reply> {
 }
 
 /** Reads the managers' list of problems, and the advice. A worker has no access to either. */
-async function readCluster({ access, clock }: Deps, { caller, signal }: Call): Promise<OfCluster> {
+async function readCluster(deps: Deps, { caller, signal, query }: Call): Promise<OfCluster> {
+  const { access, clock, membership } = deps;
   const control = access.controlIfManager(caller);
-  if (control === undefined) return { others: [] };
+  if (control === undefined) {
+    const isLeaderless = isTrue(query.get('all')) && membership.observer()?.isLeaderless;
+    return { others: isLeaderless ? [NO_SESSION] : [] };
+  }
   try {
     return await withDeadline(clock, CLUSTER_TIMEOUT_MS, signal, async (limited) => {
       const { Current, Problems } = problemsJson(await control.problems(limited), clock.now());

@@ -87,14 +87,31 @@ async function ready(deps: Deps, call: Call): Promise<Reply> {
   const [pressure] = deps.disk.warnings();
   if (pressure !== undefined) return textReply(503, `not ready: ${pressure}`);
   try {
-    await withDeadline(deps.clock, READY_TIMEOUT_MS, call.signal, async (within) => {
-      await deps.images.list();
-      await deps.access.controlIfManager(call.caller)?.getCluster(within);
-    });
+    await withDeadline(deps.clock, READY_TIMEOUT_MS, call.signal, () => deps.images.list());
+    await checkManager(deps, call);
   } catch (error) {
     return textReply(503, `not ready: ${messageOf(error)}`);
   }
-  return textReply(200, 'ok');
+  const problem = await deps.membership.observer()?.visitorProblem();
+  return problem === undefined ? textReply(200, 'ok') : textReply(503, `not ready: ${problem}`);
+}
+
+/**
+ * Throws if this host's manager does not work although the cluster has a leader, which an upgrade must notice. A lost
+ * quorum is no reason to avoid a node, because it affects all managers and no visitor.
+ */
+async function checkManager({ access, clock, membership }: Deps, call: Call): Promise<void> {
+  const isLeaderless = () => membership.observer()?.isLeaderless === true;
+  const control = access.controlIfManager(call.caller);
+  if (control === undefined || isLeaderless()) return;
+  try {
+    await withDeadline(clock, READY_TIMEOUT_MS, call.signal, (within) =>
+      control.getCluster(within),
+    );
+  } catch (error) {
+    // The session ends a moment after the loss of the leader.
+    if (!isLeaderless()) throw error;
+  }
 }
 
 function textReply(status: number, body: string): Reply {

@@ -64,12 +64,14 @@ import { ClusterMember, type ClusterMemberDeps } from '../cluster-member.ts';
 import { InboundMonitor } from '../inbound.ts';
 import { watchIncarnation } from '../incarnation.ts';
 import { MoveImages } from '../move-images.ts';
+import { NodeObserver } from '../observer.ts';
 import { type NodeRecord, withAdvertised } from '../record.ts';
 import { CertificateRenewer } from '../renewal.ts';
 import { ServiceImageKeeper } from '../service-images.ts';
 import { servingProblem } from '../serving.ts';
 import { VolumeReporter } from '../volume-reporter.ts';
 import { checkInbound, checkOverlay } from './check-inbound.ts';
+import { connectAsProxy } from './connect-as-proxy.ts';
 import { hostInterfaces } from './description.ts';
 import { blobFetcher } from './fetch-blob.ts';
 import { secretFetcher } from './fetch-secret.ts';
@@ -685,6 +687,12 @@ export async function startMember(
     admission,
     servingProblem: () =>
       servingProblem({ nodeId: record.nodeId, tasks, proxy, paths: dataPlane.paths }),
+    observer: new NodeObserver({
+      nodeId: record.nodeId,
+      tasks,
+      connect: connectAsProxy,
+      clock,
+    }),
     ownDemandMs: () => cpuDemandMs(process.pid),
     meshPeers: () => dataPlane.mesh?.peers(),
     clusterVolumeNames: (names) => clusterVolumeNames(directory.targets(), identity, names),

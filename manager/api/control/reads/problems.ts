@@ -22,7 +22,7 @@ type Deps = Readonly<{
 type Now = Readonly<{ wallMs: number; monotonicMs: number }>;
 
 const NO_LEADER =
-  'this manager cannot reach a leader: tasks keep running, but nothing can be changed or replaced, and the state of the cluster is unknown';
+  'this manager cannot reach a leader: nothing can be changed or moved, and the state of the other nodes and their tasks is unknown';
 
 /** Returns the problems that the caller is allowed to read. Without a leader, it returns those of the local replica. */
 export async function readProblems(
@@ -39,7 +39,8 @@ export async function readProblems(
   }
   const status = consensus.status();
   const now = { wallMs: clock.now(), monotonicMs: clock.monotonicMs() };
-  const all = listProblems(store, status, now, isCurrent);
+  const listed = listProblems(store, status, now, isCurrent);
+  const all = isCurrent ? listed : listed.map(asLastKnown);
   const problems =
     caller.scope.length === 0
       ? all
@@ -47,6 +48,12 @@ export async function readProblems(
           .filter((alert) => isInScope(store, caller, problemOf(alert).subject))
           .map(withoutUnscopedCause);
   return { problems, isCurrent, knownAtMs: isCurrent ? 0 : lastContactMs(status, now) };
+}
+
+/** Marks a stored problem, which no leader has confirmed. */
+function asLastKnown(alert: Alert): Alert {
+  if (alert.kind === 'no-quorum') return alert;
+  return Alert.fromPartial({ ...alert, details: { ...alert.details, isUnobserved: true } });
 }
 
 function withoutUnscopedCause(alert: Alert): Alert {

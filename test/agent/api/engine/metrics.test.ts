@@ -9,6 +9,7 @@ import { load } from 'js-yaml';
 import { serveMetrics } from '../../../../agent/api/engine/io/metrics-server.ts';
 import { managerMetrics } from '../../../../manager/api/control/reads/metrics.ts';
 import { routeMetrics } from '../../../../manager/integrations/traffic/metrics.ts';
+import { ShoalError } from '../../../../shared/errors.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { PROBLEM_KINDS } from '../../../../shared/problems/kinds.ts';
 import { containerConfig } from '../../../support/container-config.ts';
@@ -130,6 +131,22 @@ test.serial('/readyz fails on both listeners during a planned reboot', async (t)
   const { status, body } = await http(host.socketPath, 'GET', '/readyz');
   t.deepEqual([status, body], [503, 'not ready: the node is being rebooted\n']);
   t.is((await fetch(`http://127.0.0.1:${port}/readyz`)).status, 503);
+});
+
+test.serial('without a leader, /readyz of a manager depends only on its visitors', async (t) => {
+  const { host } = t.context;
+  const { observer } = host;
+  t.teardown(() => {
+    host.observer = observer;
+    host.consensus.barrierError = undefined;
+  });
+  const readiness = async () => (await http(host.socketPath, 'GET', '/readyz')).body;
+  host.consensus.barrierError = new ShoalError('unavailable', 'no leader');
+  t.regex(await readiness(), /^not ready/, 'the node has a session through another manager');
+  host.observer = { ...observer, isLeaderless: true };
+  t.is(await readiness(), 'ok\n');
+  host.observer = { ...host.observer, visitorProblem: async () => 'no task' };
+  t.is(await readiness(), 'not ready: no task\n');
 });
 
 test('Prometheus scrapes the metrics, and every dashboard and alert query returns data', async (t) => {

@@ -125,6 +125,7 @@ function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps[
     log: silentLog,
     setUnlockKey: async () => undefined,
     servingProblem: () => undefined,
+    observer: partialFake({ setConnected: () => undefined, hasStartedAlone: false }),
     renew: () => Promise.reject(new Error('unexpected renewal')),
   });
   return {

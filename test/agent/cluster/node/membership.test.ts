@@ -205,6 +205,12 @@ async function joinWithoutPaths(role: NodeRecord['role'], more: Partial<Membersh
     warnings: () => [],
     proxyProblem: () => undefined,
     servingProblem: () => undefined,
+    observer: {
+      disconnectedAtMs: undefined,
+      isLeaderless: false,
+      tasks: () => [],
+      visitorProblem: async () => undefined,
+    },
   };
   const enroll = async () => ({ ...RECORD, role, identity: partialFake<TlsIdentity>({}) });
   const { node, done, clock } = newNode(member, { enroll, ...more });

@@ -213,7 +213,8 @@ test('image routes match their schemas', async (t) => {
 });
 
 test('host and volume routes match their schemas', async (t) => {
-  for (const path of ['/metrics', '/healthz', '/readyz', '/doctor']) await check(t, `GET ${path}`);
+  for (const path of ['/metrics', '/healthz', '/readyz', '/local-tasks', '/doctor'])
+    await check(t, `GET ${path}`);
   await check(t, 'GET /volumes/data/state');
   await check(t, 'GET /nodes/h1/volumes/data/state');
 });
