@@ -19,7 +19,7 @@ const ENTRY = { name: 'bind', copyId: '', isDirectory: true };
 const MOUNT = { name: 'bind', source: '', target: '/app', driver: 'local', readOnly: false };
 
 /** Returns a host with one task, whose write only a search finds. `events` has what its sessions have done. */
-function hostOf({ isSystemShutdown = true, confirmMs = 100 } = {}) {
+function hostOf({ isSystemShutdown = true, confirmMs = 100, searchMs = 0 } = {}) {
   const clock = new ManualClock();
   const task = { hasWritten: false, isAlive: true };
   const events: string[] = [];
@@ -55,6 +55,7 @@ function hostOf({ isSystemShutdown = true, confirmMs = 100 } = {}) {
   };
   const reporter: VolumeReporter = new VolumeReporter({
     volumes,
+    files: { canReport: () => searchMs > 0, report: () => sleep(clock, searchMs).then(() => true) },
     containers: async () => [container],
     container: async () => container,
     description: () => NodeDescription.fromPartial(reporter.fields),
@@ -79,6 +80,31 @@ test("a task's exit is sent after its last writes, and other statuses at once", 
   t.deepEqual(events, [`status ${RUNNING}`]);
   await clock.advance(50);
   t.deepEqual(events.slice(1), ['written', `status ${COMPLETE}`]);
+});
+
+test('no status of a later run overtakes the last writes of the previous run', async (t) => {
+  const { clock, task, events, session, reporter } = hostOf();
+  task.hasWritten = true;
+  const { READY, RUNNING } = TaskState;
+  for (const state of [READY, RUNNING]) {
+    const status = { state, restarts: 1, exits: {}, container: { containerId: 'c' } };
+    reporter.report(session, TaskStatusChange.fromPartial({ taskId: 't', status }));
+  }
+  await clock.advance(50);
+  t.deepEqual(events, ['written', `status ${READY}`, `status ${RUNNING}`]);
+});
+
+test("only a system shutdown waits for the report of the tasks' files, and for a limited time", async (t) => {
+  for (const [isSystemShutdown, searchMs, expected] of [
+    [false, 10, ['flushed']],
+    [true, 10, ['stored', 'flushed']],
+    [true, 60_000, ['stored', 'flushed']],
+  ] as const) {
+    const { clock, events, session, reporter } = hostOf({ isSystemShutdown, searchMs });
+    void reporter.flush(session).then(() => events.push('flushed'));
+    await clock.advance(5_000);
+    t.deepEqual(events, [...expected]);
+  }
 });
 
 test('a stopping daemon waits for a limited time until a write is stored', async (t) => {
