@@ -2,6 +2,7 @@
 
 export { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
 export { formerWriters } from '../../../agent/cluster/task/predecessors.ts';
+export { TaskRuns } from '../../../agent/cluster/task/task-runs.ts';
 export { UsageMonitor } from '../../../agent/cluster/volumes/replicated/usage-monitor.ts';
 export { Control } from '../../../manager/api/control/control.ts';
 export { Autoscaler } from '../../../manager/autoscaler/autoscaler.ts';

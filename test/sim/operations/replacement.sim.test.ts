@@ -6,7 +6,7 @@ import { sample } from '../../support/sample.ts';
 import { Client } from './client.ts';
 import { startWorkers } from './scripts/moves.ts';
 import { restarted, serviceSpec } from './specs.ts';
-import { sourcesOf } from './world/tasks.ts';
+import { sourcesOf } from './world/mounts.ts';
 import type { World } from './world/world.ts';
 
 const VOLUMES = ['data', 'files'];

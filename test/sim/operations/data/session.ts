@@ -11,7 +11,7 @@ import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { Client, type DeployOptions, STACK } from '../client.ts';
 import { SlotData } from '../oracle/slot-data.ts';
 import type { Machine } from '../world/environment.ts';
-import { storageNames } from '../world/tasks.ts';
+import { storageNames } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import {
   isScratch,

@@ -5,7 +5,7 @@ import { nameInSlot } from '../../../../shared/model/volume/derived-volumes.ts';
 import { keptMountOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import type { SlotData } from '../oracle/slot-data.ts';
 import type { Machine } from '../world/environment.ts';
-import { storageNames } from '../world/tasks.ts';
+import { storageNames } from '../world/mounts.ts';
 
 const TARGET = '/data';
 

@@ -11,7 +11,7 @@ import { isOpenPhase } from '../../../../shared/model/volume/replacement.ts';
 import { isLive } from '../oracle/facts.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
-import { storageNames } from '../world/tasks.ts';
+import { storageNames } from '../world/mounts.ts';
 import { publicAddressOf } from '../world/zone.ts';
 import type { OnlyCopy } from './programs.ts';
 import { PEER } from './specs.ts';

@@ -21,7 +21,7 @@ import { FILE_SERVER } from '../world/disk.ts';
 import type { Machine } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
 import type { Content } from '../world/lineage.ts';
-import { expanded } from '../world/tasks.ts';
+import { expanded } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import { SCRATCH_TARGETS } from './specs.ts';
 

@@ -2,7 +2,7 @@
 import type { Alert, Node } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Observer } from '../world/environment.ts';
 import type { Host } from '../world/host.ts';
-import { storageNames } from '../world/tasks.ts';
+import { storageNames } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import { isDrained, isRebooting, isUp } from './facts.ts';
 

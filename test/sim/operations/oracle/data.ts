@@ -7,7 +7,7 @@ import {
 import { boundServices, isCurrentCopy } from '../../../../shared/model/volume/copy-records.ts';
 import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
-import { sourcesOf } from '../world/tasks.ts';
+import { sourcesOf } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import { isRebooting, isUp, updatesOf } from './facts.ts';
 

@@ -19,7 +19,7 @@ import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { isBindVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import type { Machine } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
-import { storageNames } from '../world/tasks.ts';
+import { storageNames } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import { isDrained, isUp } from './facts.ts';
 

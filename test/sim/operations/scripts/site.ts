@@ -4,7 +4,7 @@ import type { Service, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { Client } from '../client.ts';
 import { type SpecOptions, serviceSpec } from '../specs.ts';
 import type { Machine } from '../world/environment.ts';
-import { sourcesOf } from '../world/tasks.ts';
+import { sourcesOf } from '../world/mounts.ts';
 import { World } from '../world/world.ts';
 
 export const PER_NODE = { 'shoal.place-copies': 'per-node' };

@@ -84,6 +84,16 @@ export class Disk {
     return true;
   }
 
+  /** Returns why an existing container must not start again with a volume. Unlike `prepare`, it changes nothing. */
+  restartProblem(name: string, uses: readonly LocalVolumeUse[] = []): string | undefined {
+    const copy = this.volumes.get(name);
+    const use = uses.find((one) => one.name === name);
+    if (copy === undefined) return `volume ${name} was removed or set aside`;
+    if (copy.movedTo !== '') return `volume ${name} is outdated`;
+    const isReplaced = use !== undefined && copy.id !== '' && copy.id !== use.copyId;
+    return isReplaced ? `volume ${name} was replaced by another copy` : undefined;
+  }
+
   #replace(name: string, copy: Copy): void {
     const present = this.volumes.get(name);
     if (present !== undefined) this.setAside.push(present);

@@ -49,6 +49,8 @@ export type Behavior = Readonly<{
   stopMs: number;
   /** The files of binds that the task reports as not updated. */
   keptFiles?: TaskStatus['keptFiles'];
+  /** Whether the program writes data outside its mounts once it is ready. */
+  hasFiles?: boolean;
   end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
 }>;
 
@@ -83,6 +85,7 @@ export interface Machine {
     kill(selects?: (task: Task) => boolean): void;
   };
   readonly isOn: boolean;
+  readonly hasDaemon: boolean;
   readonly isConnected: boolean;
   /** Whether a manager takes part in Raft. */
   readonly isVoting: boolean;
@@ -102,8 +105,10 @@ export interface Observer {
   committed?(batch: ChangeBatch, write: Write): void;
   /** Called when the leader receives a heartbeat. */
   heard?(host: Machine): void;
-  /** Called before a container starts. */
+  /** Called before each start of a container. */
   starting?(host: Machine, task: Task): void;
+  /** Called when a run has ended, and the node is going to start the container again. The first run has the number 0. */
+  exited?(host: Machine, task: Task, run: number): void;
   /** Called before a plan restarts a host or its daemon. */
   restarting?(host: Machine, kind: PlanKind): void;
   /** Called before the provider deletes a host of the pool. */

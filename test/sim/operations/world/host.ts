@@ -100,6 +100,10 @@ export class Host implements MaintainedHost {
     return this.raftId !== '';
   }
 
+  get hasDaemon(): boolean {
+    return this.follower !== undefined;
+  }
+
   get isConnected(): boolean {
     return this.follower !== undefined && this.isLinked;
   }
@@ -204,6 +208,7 @@ export class Host implements MaintainedHost {
     if (!this.isOn) return follower.close();
     this.follower = follower;
     this.#followed = undefined;
+    this.tasks.daemonStarted();
     this.describe(this.disk.checksWrites ? writesOf(this.disk) : {});
     this.#connectionChanged();
   }
@@ -217,6 +222,7 @@ export class Host implements MaintainedHost {
     if (this.follower === undefined) return;
     this.follower.close();
     this.follower = undefined;
+    this.tasks.daemonStopped();
     this.#connectionChanged();
   }
 
@@ -313,7 +319,7 @@ export class Host implements MaintainedHost {
     this.stopDaemon();
     if (!this.isOn) return;
     this.isOn = false;
-    this.tasks.kill();
+    this.tasks.losePower();
     for (const [attempt, state] of this.#installations)
       if (state === 'running') this.#installations.delete(attempt);
   }

@@ -65,13 +65,16 @@ function summarize({ table, object }: Change): string | undefined {
   const words = (...parts: unknown[]) => [table, ...parts].filter(Boolean).join(' ');
   switch (table) {
     case 'task': {
-      const { status, desiredState, spec, stopReason } = object;
+      const { status, desiredState, spec, stopReason, restartRequest: request } = object;
       const states = `${nameIn(TaskState, status?.state)}>${nameIn(TaskState, desiredState)}`;
       const image = spec?.container?.image;
       return words(
         taskName(object),
         image,
         states,
+        status?.restarts && `run ${status.restarts}`,
+        object.exitOf && `exit of ${object.exitOf.slice(0, 4)}`,
+        request && `${request.isHeld ? 'held for' : 'requested'} run ${request.restarts}`,
         status?.healthy && 'ready',
         status?.err,
         stopReason,

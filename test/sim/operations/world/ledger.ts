@@ -1,7 +1,7 @@
 import type { Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Environment, Machine } from './environment.ts';
 import { taskName } from './journal.ts';
-import { sourcesOf } from './tasks.ts';
+import { sourcesOf } from './mounts.ts';
 
 /** Records the writes that tasks have acknowledged. A task must only write to a copy that has all earlier ones. */
 export class Ledger {

@@ -1,29 +1,27 @@
-// A model of an agent's task runners and their containers.
+// A model of an agent's task manager, which has a runner for each assigned task and saves the assignments.
 
-import { isHeld } from '../../../../manager/model/nodes/items.ts';
+import { isHeld, sameAssignment } from '../../../../manager/model/nodes/items.ts';
 import { taskStatusAction } from '../../../../manager/store/tables.ts';
 import type { Timer } from '../../../../shared/clock.ts';
-import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
-import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
-import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
+import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import type { Environment, Machine } from './environment.ts';
+import { sourcesOf } from './mounts.ts';
+import { Runner } from './runner.ts';
 
-type Runner = {
-  task: Task;
-  state: TaskState;
-  healthy: boolean;
-  err: string;
-  /** Whether the container was created. */
-  isPrepared?: true;
-  isStopping: boolean;
-  timers: Timer[];
-};
+const SAVE_AFTER_MS = 500;
+const LEADERLESS_AFTER_MS = 10_000;
 
 export class Tasks {
   readonly #world: Environment;
   readonly #host: Machine;
   readonly #runners = new Map<string, Runner>();
+  /** The last assignments that the node has received, and those on its disk. Neither has the tasks that have ended. */
+  #assigned: ReadonlyMap<string, Task> = new Map();
+  #saved = this.#assigned;
+  #saveTimer: Timer | undefined;
+  #leaderTimer: Timer | undefined;
 
   constructor(world: Environment, host: Machine) {
     this.#world = world;
@@ -33,7 +31,7 @@ export class Tasks {
   /** The tasks whose container is running. */
   get running(): Task[] {
     const running: Task[] = [];
-    for (const { task, state } of this.#runners.values()) if (hasProcess(state)) running.push(task);
+    for (const { task, hasProcess } of this.#runners.values()) if (hasProcess) running.push(task);
     return running;
   }
 
@@ -42,113 +40,88 @@ export class Tasks {
     return this.running.filter((task) => sourcesOf(task, type).includes(name));
   }
 
-  /** Kills the containers that `selects` accepts, as a crash of their programs or a power loss does. */
+  /** Kills the containers that `selects` accepts, as a crash of their programs does. */
   kill(selects: (task: Task) => boolean = () => true): void {
     for (const runner of this.#runners.values())
-      if (hasProcess(runner.state) && selects(runner.task))
-        this.#exit(runner, TaskState.FAILED, 'the container was killed');
+      if (runner.hasProcess && selects(runner.task)) runner.kill();
+  }
+
+  losePower(): void {
+    this.#assigned = this.#saved;
+    for (const [id, runner] of this.#runners) runner.losePower(this.#saved.get(id));
+  }
+
+  daemonStarted(): void {
+    const runners = [...this.#runners.values()];
+    for (const runner of runners) runner.resume();
+    if (runners.some(({ awaitsAdmission }) => awaitsAdmission))
+      this.#leaderTimer = this.#world.clock.after(LEADERLESS_AFTER_MS, () => this.#admit());
+  }
+
+  daemonStopped(): void {
+    this.#leaderTimer?.cancel();
+    this.#saveTimer?.cancel();
+    this.#saveTimer = undefined;
   }
 
   /** Follows the node's assignments, and returns the status reports that the store lacks. */
   sync(): StoreAction[] {
-    const { store, clock } = this.#world;
     const assigned = new Map<string, Task>();
-    for (const task of store.tasksOfNode(this.#host.id))
+    for (const task of this.#world.store.tasksOfNode(this.#host.id))
       if (isHeld(task)) assigned.set(task.id, task);
+    this.#receive(assigned);
     for (const [id, runner] of this.#runners) {
       const task = assigned.get(id);
-      if (task === undefined || !isWanted(task.desiredState)) this.#stop(runner);
-      if (task === undefined && isTerminal(runner.state)) this.#runners.delete(id);
+      if (task === undefined || !isWanted(task.desiredState)) runner.stop();
+      if (task === undefined && runner.hasEnded) this.#runners.delete(id);
     }
     const reports: StoreAction[] = [];
     for (const task of assigned.values()) {
       const runner = this.#runners.get(task.id) ?? this.#add(task);
-      runner.task = task;
-      this.#advance(runner);
-      const { state, healthy, err } = runner;
-      const stored = task.status?.state ?? TaskState.NEW;
-      if (state < stored || (state === stored && healthy === task.status?.healthy)) continue;
-      const container =
-        runner.isPrepared && state !== TaskState.REJECTED ? { containerId: task.id } : undefined;
-      // Like the agent, the model keeps a task's reports in order after a step of the clock.
-      const atMs = Math.max(clock.now(), state === stored ? (task.status?.atMs ?? 0) : 0);
-      const { keptFiles } = this.#world.behaviorOf(task);
-      const status = TaskStatus.fromPartial({ state, healthy, err, atMs, container, keptFiles });
-      reports.push(taskStatusAction(task.id, status));
+      runner.update(task);
+      const status = runner.report();
+      if (status !== undefined) reports.push(taskStatusAction(task.id, status));
     }
     return reports;
   }
 
   #add(task: Task): Runner {
-    const state = TaskState.ASSIGNED;
-    const runner = { task, state, healthy: false, err: '', isStopping: false, timers: [] };
+    const runner = new Runner(this.#world, this.#host, task, (one) => this.#awaitsWriter(one));
     this.#runners.set(task.id, runner);
     return runner;
   }
 
-  #advance(runner: Runner): void {
-    const { task, state, timers } = runner;
-    if (!isWanted(task.desiredState)) this.#stop(runner);
-    else if (state === TaskState.ASSIGNED && timers.length === 0) this.#prepare(runner);
-    else if (state === TaskState.READY && task.desiredState >= TaskState.RUNNING)
-      this.#start(runner);
-  }
-
-  #prepare(runner: Runner): void {
-    const [world, host] = [this.#world, this.#host];
-    const { task } = runner;
-    if (!world.storage.isPublished(task)) return;
-    const image = task.spec?.container?.image ?? '';
-    const delayMs = host.disk.images.has(image) ? world.delayMs() : world.behaviorOf(task).pullMs;
-    this.#after(runner, delayMs, () => {
-      runner.timers = [];
-      if (!host.isConnected) return;
-      const missing = task.spec?.container?.mounts.find(({ source }) =>
-        host.disk.missingPaths.has(source),
-      );
-      if (missing)
-        this.#exit(
-          runner,
-          TaskState.REJECTED,
-          `bind source path does not exist: ${missing.source}`,
-        );
-      else if (!host.pull(image))
-        this.#exit(runner, TaskState.REJECTED, `No such image: ${image} (connection refused)`);
-      else if (this.#hasVolumes(runner))
-        Object.assign(runner, { state: TaskState.READY, isPrepared: true });
+  /** The agent saves a stop before anything relies on it, and other changes after a delay. */
+  #receive(assigned: ReadonlyMap<string, Task>): void {
+    const isRevoked = ({ id, desiredState }: Task) =>
+      isWanted(desiredState) && !isWanted(assigned.get(id)?.desiredState ?? TaskState.REMOVE);
+    const isSaved = (task: Task) => {
+      const saved = this.#saved.get(task.id);
+      return saved !== undefined && sameAssignment(saved, task);
+    };
+    if (this.#assigned.values().some(isRevoked)) this.#saved = assigned;
+    this.#assigned = assigned;
+    if (this.#saveTimer !== undefined || assigned.values().every(isSaved)) return;
+    this.#saveTimer = this.#world.clock.after(SAVE_AFTER_MS, () => {
+      this.#saveTimer = undefined;
+      this.#saved = this.#assigned;
     });
   }
 
-  #hasVolumes(runner: Runner): boolean {
-    const { disk } = this.#host;
-    const hasAll = (runner.task.localVolumes?.uses ?? []).every((use) => disk.prepare(use));
-    if (!hasAll) this.#exit(runner, TaskState.REJECTED, 'the node has another copy of the volume');
-    return hasAll;
-  }
-
-  #start(runner: Runner): void {
-    const [world, host] = [this.#world, this.#host];
-    const { task } = runner;
-    if (this.#awaitsWriter(task) || !this.#hasVolumes(runner)) return;
-    for (const name of sourcesOf(task, 'volume'))
-      if (host.disk.volumes.get(name)?.movedTo !== '') host.disk.put(name, 0);
-    for (const observer of world.observers) observer.starting?.(host, task);
-    const { readyMs, end } = world.behaviorOf(task);
-    // A task with a health check is starting until the check passes.
-    runner.state = task.spec?.container?.healthcheck ? TaskState.STARTING : TaskState.RUNNING;
-    world.ledger.write(host, task);
-    if (end !== undefined) this.#after(runner, end.afterMs, () => this.#exit(runner, end.state));
-    if (end?.state === TaskState.FAILED) return;
-    this.#after(runner, readyMs, () => {
-      runner.state = TaskState.RUNNING;
-      runner.healthy = true;
-    });
+  /** Starts what the host ran before its boot, because it has found no leader. */
+  #admit(): void {
+    for (const [id, runner] of this.#runners) {
+      const saved = this.#saved.get(id);
+      if (!runner.awaitsAdmission || !saved?.restartsInPlace || !isWanted(saved.desiredState))
+        continue;
+      if (!saved.volumes?.attachments.length) runner.admitWithoutLeader();
+    }
   }
 
   /** Unlike the agent, the model waits for another service's task only if the managers have deleted it, and so cannot order the two. */
   #awaitsWriter(task: Task): boolean {
     const stopping = [...this.#runners.values()]
-      .filter(({ isStopping, state }) => isStopping && hasProcess(state))
+      .filter(({ isStopping }) => isStopping)
       .map((other) => ({
         task: other.task,
         isRemoved: this.#world.store.get('task', other.task.id) === undefined,
@@ -156,55 +129,4 @@ export class Tasks {
       }));
     return this.#world.code.formerWriters(task, stopping).length > 0;
   }
-
-  #stop(runner: Runner): void {
-    if (isTerminal(runner.state) || runner.isStopping) return;
-    runner.isStopping = true;
-    const exit = () => this.#exit(runner, TaskState.SHUTDOWN);
-    if (!hasProcess(runner.state)) exit();
-    else this.#after(runner, this.#world.behaviorOf(runner.task).stopMs, exit);
-  }
-
-  #exit(runner: Runner, state: TaskState, err = state === TaskState.FAILED ? 'exit 1' : ''): void {
-    if (hasProcess(runner.state)) this.#world.ledger.write(this.#host, runner.task);
-    for (const timer of runner.timers) timer.cancel();
-    Object.assign(runner, { state, err, healthy: false, timers: [] });
-    this.#host.wake();
-  }
-
-  #after(runner: Runner, delayMs: number, change: () => void): void {
-    const timer = this.#world.clock.after(delayMs, () => {
-      change();
-      this.#host.wake();
-    });
-    runner.timers.push(timer);
-  }
-}
-
-function hasProcess(state: TaskState): boolean {
-  return state === TaskState.STARTING || state === TaskState.RUNNING;
-}
-
-/** Returns the sources of a task's writable mounts of one type. */
-export function sourcesOf(task: Task, type: string): string[] {
-  return (task.spec?.container?.mounts ?? [])
-    .filter(
-      (mount) =>
-        mount.type === type && !mount.readOnly && mount.volume?.driver !== REPLICATED_DRIVER,
-    )
-    .map(({ source }) => expanded(source, task));
-}
-
-/** Returns the names of the volumes and host paths that a task mounts. A volume that binds a host path counts as that path. */
-export function storageNames(task: Task): string[] {
-  return (task.spec?.container?.mounts ?? []).map(
-    ({ source, volume }) => volume?.driverOptions.device ?? expanded(source, task),
-  );
-}
-
-/** Expands the templates of a source. A job counts its slots from 0, and the slot of a global task is its node. */
-export function expanded(source: string, { slot, nodeId, jobIteration }: Task): string {
-  if (!source.includes('{{')) return source;
-  const index = slot === 0 ? nodeId : slot - Number(jobIteration !== undefined);
-  return source.replace('{{.Task.Slot}}', String(index)).replace('{{.Node.ID}}', nodeId);
 }
