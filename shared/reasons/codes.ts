@@ -73,6 +73,16 @@ export const FIELDS = {
   'awaits-import': { ports: 'string', minutes: 'number' },
   'data-incomplete': { text: 'string' },
 
+  // Why a task that ran before its host's boot has not started again.
+  'boot-seeks-leader': {},
+  'boot-needs-leader': {},
+  'boot-not-wanted': {},
+  'boot-disk-restored': {},
+  'boot-partition-policy': {},
+  'boot-cluster-volume': { volume: 'string' },
+  'boot-volume-outdated': { volume: 'string' },
+  'boot-secret-missing': { name: 'string' },
+
   // Why a task does not become ready, or does not exit. `isCertain` is set once a slow start no longer explains it.
   // `open` names the ports that the process listens on.
   'check-fails': { isCertain: 'boolean?' },

@@ -3,6 +3,7 @@ import { SHARED_MOUNTS_LABEL } from '../labels/names.ts';
 import type { Code, PlacementRule, Reason, ReasonOf } from './codes.ts';
 
 const PENDING = 'pending task scheduling';
+const AWAITS_LEADER = 'waiting for a leader after a reboot, because';
 const IN_DOUBT = 'has missed a heartbeat, or has only just reached the leader';
 
 const nodesText = (count: number) => (count === 1 ? '1 node' : `${count} nodes`);
@@ -76,6 +77,19 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'awaits-import': ({ ports, minutes }) =>
     `cannot stop yet: it may be importing its new data, so it keeps running until it listens on ${ports}, at most ${minutes} minutes after its start (to override, scale the service to 0)`,
   'data-incomplete': ({ text }) => text,
+
+  'boot-seeks-leader': () => 'its node has rebooted, and is looking for a leader',
+  'boot-needs-leader': () => `${AWAITS_LEADER} only a leader can replace this task`,
+  'boot-not-wanted': () => `${AWAITS_LEADER} the managers have stopped this task`,
+  'boot-disk-restored': () => `${AWAITS_LEADER} this server's disk is a snapshot or a clone`,
+  'boot-partition-policy': () =>
+    `${AWAITS_LEADER} the task may have been replaced, and its partition policy is stop-after`,
+  'boot-cluster-volume': ({ volume }) =>
+    `${AWAITS_LEADER} another node may be using the cluster volume ${volume}`,
+  'boot-volume-outdated': ({ volume }) =>
+    `${AWAITS_LEADER} volume ${volume} on this node was moved, replaced or removed`,
+  'boot-secret-missing': ({ name }) =>
+    `${AWAITS_LEADER} this node has no copy of the secret or shipped file ${name}`,
 
   'check-fails': () => 'its health check has not passed yet',
   'check-port-closed': ({ port, open }) =>

@@ -209,6 +209,7 @@ export class ClusterMember implements Member {
       connected: (isConnected) => {
         member().#hasSession = isConnected;
         member().observer.setConnected(isConnected);
+        member().#deps.tasks.setConnected(isConnected);
         member().#deps.dataPlane.mesh?.setConnected(isConnected);
         if (isConnected) member().#connected.resolve();
         else member().#deps.serviceImages.disconnected();
@@ -263,6 +264,7 @@ export class ClusterMember implements Member {
           );
         }),
         this.#managerStarted.then(() => this.#followUnlockKey(signal)),
+        tasks.fallBackToSaved(signal),
         this.#deps.followHost(signal),
         this.#checkPaths(signal),
         this.#deps.serviceImages.run(signal),
@@ -340,9 +342,10 @@ export class ClusterMember implements Member {
   }
 
   warnings(): readonly string[] {
-    const { dataPlane, admission, inbound, proxy } = this.#deps;
+    const { dataPlane, admission, inbound, proxy, tasks } = this.#deps;
     return [
       ...dataPlane.warnings,
+      ...(tasks.routesProblem === undefined ? [] : [tasks.routesProblem]),
       ...[admission ?? { problem: undefined }, inbound, proxy].flatMap(
         ({ problem }) => problem ?? [],
       ),
@@ -459,6 +462,7 @@ export class ClusterMember implements Member {
     await loadReporter.close();
     await this.#deps.images.close();
     await session.close();
+    await this.#deps.tasks.close();
     this.#deps.maintenance.close();
     await this.#deps.proxy.close();
     await this.#deps.volumes.close();

@@ -14,6 +14,7 @@ import type {
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Incarnation } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import type { DiskState } from '../task/boot-admission.ts';
 
 export type SavedIncarnation = Readonly<{
   nodeId: string;
@@ -52,6 +53,8 @@ export class IncarnationKeeper {
   #saved: SavedIncarnation | undefined;
   #isDurable = true;
   #isDoubted = false;
+  /** Whether a manager without a leader has answered with a higher counter than the disk has. */
+  #seemsBehind = false;
 
   constructor(deps: IncarnationDeps) {
     this.#deps = deps;
@@ -63,6 +66,12 @@ export class IncarnationKeeper {
     const saved = this.#saved;
     const isCurrent = saved?.bootId === this.#deps.bootId && this.#isDurable;
     return isCurrent ? { bootId: saved.bootId, since: saved.since } : undefined;
+  }
+
+  /** What is known about the disk without a verdict. Only a manager with a leader can detect a clone. */
+  get diskState(): DiskState {
+    if (this.#seemsBehind || this.#saved?.state !== undefined) return 'restored';
+    return this.#saved?.bootId === this.#deps.bootId ? 'confirmed' : 'unchecked';
   }
 
   get observed(): string | undefined {
@@ -81,14 +90,16 @@ export class IncarnationKeeper {
         await this.#save({ ...saved, state: 'clone' });
         return 'clone';
       }
-      if (!answers.some(({ hasLeader }) => hasLeader)) return 'unknown';
       const highest = Math.max(...answers.map((answer) => answer.highest));
       const isBehind = (saved.bootId === bootId ? saved.since : saved.counter) < highest;
+      this.#seemsBehind ||= isBehind;
+      if (!answers.some(({ hasLeader }) => hasLeader)) return 'unknown';
       const since = Math.max(saved.counter, highest) + 1;
       const state = isBehind ? 'restored' : saved.state;
       const observed = observedIn(answers) ?? saved.observed;
       await this.#save({ nodeId, bootId, since, counter: since, state, observed });
       this.#isDoubted = false;
+      this.#seemsBehind = false;
     }
     return this.#saved?.state === 'restored'
       ? this.#reportRestored(signal)

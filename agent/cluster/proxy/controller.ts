@@ -88,6 +88,10 @@ export class ProxyController implements AppliedRevisions {
     return (this.#revision === 0 || this.ports.length > 0) && !this.#instance.isRunning;
   }
 
+  get isRunning(): boolean {
+    return this.#instance.isRunning;
+  }
+
   /** The ports on which the proxy listens. */
   get ports(): readonly number[] {
     const settings = this.#table?.settings;
@@ -108,7 +112,7 @@ export class ProxyController implements AppliedRevisions {
     this.#onProblem = listener;
   }
 
-  /** Finds a proxy that an earlier shoald started. It stays unchanged until the managers send assignments. */
+  /** Finds a proxy that an earlier shoald started. It stays unchanged until the first call of `assignments`. */
   async adopt(): Promise<void> {
     await this.#instance.adopt();
     if (this.#instance.exists) this.#queuedAfter = 0;

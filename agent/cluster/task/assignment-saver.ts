@@ -11,6 +11,8 @@ export interface AssignmentFile {
   save(assignments: Assignments): Promise<void>;
   /** Adds an incremental message to the saved assignments. Returns false if the caller must call `save` instead. */
   append(changes: Assignments): Promise<boolean>;
+  /** Deletes the file durably, which also works on a full disk. */
+  remove?(): Promise<void>;
 }
 
 type SaverDeps = Readonly<{ file: AssignmentFile; clock: Clock; log: Log }>;
@@ -26,6 +28,8 @@ export class AssignmentSaver {
   #timer: Timer | undefined;
   #writing: Promise<void> | undefined;
   #isStopped = false;
+  /** Set while a caller of `flush` waits for the next write. */
+  #flushed: PromiseWithResolvers<void> | undefined;
 
   constructor(set: AssignmentSet, deps: SaverDeps) {
     this.#set = set;
@@ -33,7 +37,7 @@ export class AssignmentSaver {
   }
 
   /** Schedules a write for a message that has been applied to the set. */
-  saveSoon({ complete, changes }: Assignments): void {
+  saveSoon({ complete, changes }: Pick<Assignments, 'complete' | 'changes'>): void {
     // An append would leave a removed task in the file, and its environment can contain passwords.
     const mustRewrite = complete || changes.some(isTaskRemoval);
     this.#unsaved = mustRewrite ? 'all' : (this.#unsaved ?? new Set());
@@ -41,25 +45,56 @@ export class AssignmentSaver {
     this.#schedule();
   }
 
+  /**
+   * Writes the scheduled changes without the delay. Once the promise resolves, the disk has no earlier assignments, because
+   * the file is deleted if it cannot be written. Never rejects.
+   */
+  flush(): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+    this.#unsaved ??= new Set();
+    this.#flushed ??= Promise.withResolvers();
+    const { promise } = this.#flushed;
+    this.#schedule();
+    return promise;
+  }
+
+  /** Writes the scheduled changes, and starts no further write. */
+  async close(): Promise<void> {
+    if (this.#unsaved !== undefined && !this.#isStopped) {
+      this.#timer?.cancel();
+      while (this.#writing !== undefined) await this.#writing;
+      if (this.#unsaved !== undefined) this.#startWrite();
+    }
+    await this.stop();
+  }
+
   /** Waits for the write in progress, and starts no further one. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
     await this.#writing;
+    this.#flushed?.resolve();
   }
 
   #schedule(): void {
     if (this.#isStopped || this.#writing !== undefined || this.#unsaved === undefined) return;
-    this.#timer ??= this.#deps.clock.after(SAVE_AFTER_MS, () => {
-      this.#timer = undefined;
-      this.#writing = this.#write().finally(() => {
-        this.#writing = undefined;
-        this.#schedule();
-      });
+    if (this.#flushed !== undefined) this.#startWrite();
+    else this.#timer ??= this.#deps.clock.after(SAVE_AFTER_MS, () => this.#startWrite());
+  }
+
+  #startWrite(): void {
+    const flushed = this.#flushed;
+    this.#flushed = undefined;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#writing = this.#write(flushed !== undefined).finally(() => {
+      this.#writing = undefined;
+      flushed?.resolve();
+      this.#schedule();
     });
   }
 
-  async #write(): Promise<void> {
+  async #write(isRequired: boolean): Promise<void> {
     const { file, log } = this.#deps;
     const keys = this.#unsaved;
     this.#unsaved = undefined;
@@ -69,6 +104,12 @@ export class AssignmentSaver {
     } catch (error) {
       log.error('cannot save the task assignments of this node to disk', {
         error: messageOf(error),
+      });
+      if (!isRequired) return;
+      await file.remove?.().catch((cause: unknown) => {
+        log.error('cannot delete outdated task assignments, which a reboot could start', {
+          error: messageOf(cause),
+        });
       });
     }
   }

@@ -6,9 +6,17 @@ import type {
   Sampling,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { HttpIngressSettings } from '../../../shared/gen/shoal/v1/ingress.ts';
-import type { Config, Network, Secret, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { INTERNAL_PROXY_KEY, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
+import {
+  type Config,
+  type Network,
+  type Secret,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { INTERNAL_PROXY_KEY, keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
 import type { NetworkView, ViewUpdate } from '../../network/model/types.ts';
+import { itemForDisk, UNSAVED_KINDS } from './saved-items.ts';
 
 type Item = NonNullable<AssignmentItem['item']>;
 type Case = Item['$case'];
@@ -18,13 +26,12 @@ type Values = { [C in Case]: Extract<Item, { $case: C }>['value'] };
 export type AssignmentDiff = Readonly<{
   tasks: readonly Task[];
   removedTasks: readonly string[];
+  /** The tasks that the message stops or removes, and that the previous assignments would start after a reboot. */
+  revoked: readonly Task[];
   networkChanged: boolean;
 }>;
 
-/**
- * The kinds of assignments that do not affect networking. These assignments are also not saved to disk, because secrets,
- * configs, volumes and the HTTP proxy's items are confidential, and sampling is pointless without a manager.
- */
+/** The kinds of assignments that do not affect the data plane. */
 const NOT_OF_NETWORKS: ReadonlySet<string> = new Set([
   'secret',
   'config',
@@ -44,6 +51,8 @@ export class AssignmentSet {
   /** Items by kind and then by key. The kind is the first segment of the key, such as `task`. */
   #items = new Map<string, Map<string, AssignmentItem>>();
   #revision = 0;
+  /** The keys of the tasks that have ended on this node, although the managers still want them. */
+  readonly #ended = new Set<string>();
 
   get revision(): number {
     return this.#revision;
@@ -52,6 +61,8 @@ export class AssignmentSet {
   /** Applies an incremental message, or a complete set whose parts have already been joined. */
   apply(message: Assignments): AssignmentDiff {
     const before = message.complete ? this.#items.get('task') : undefined;
+    const keys = before?.keys() ?? message.changes.map(({ key }) => key);
+    const revocable = [...keys].flatMap((key) => this.#startable(key) ?? []);
     if (message.complete) this.#items = new Map();
     const tasks: Task[] = [];
     const removedTasks: string[] = [];
@@ -77,7 +88,21 @@ export class AssignmentSet {
     // even if no network assignment changed.
     networkChanged ||= message.revision !== this.#revision;
     this.#revision = message.revision;
-    return { tasks, removedTasks, networkChanged };
+    for (const id of removedTasks) this.#ended.delete(keyOf.task(id));
+    const revoked = revocable.filter(({ id }) => !this.#startable(keyOf.task(id)));
+    return { tasks, removedTasks, revoked, networkChanged };
+  }
+
+  /** Omits a task that has ended from the saved assignments. Returns the task if they would have started it after a reboot. */
+  markEnded(taskId: string): Task | undefined {
+    const task = this.#startable(keyOf.task(taskId));
+    if (task !== undefined) this.#ended.add(keyOf.task(taskId));
+    return task;
+  }
+
+  #startable(key: string): Task | undefined {
+    const task = valueOfKind('task', this.#items.get('task')?.get(key));
+    return task && startsAfterBoot(task) && !this.#ended.has(key) ? task : undefined;
   }
 
   tasks(): Task[] {
@@ -100,7 +125,7 @@ export class AssignmentSet {
       .some((each) => each.serviceId === serviceId && each.ready);
   }
 
-  /** Reports whether a service has HTTP routes. Unlike the routes themselves, this is saved to disk. */
+  /** Reports whether a service has HTTP routes. */
   hasRoutes(): boolean {
     return this.#all('vip')
       .values()
@@ -161,22 +186,22 @@ export class AssignmentSet {
     };
   }
 
-  /**
-   * Returns all assignments as one complete message that is safe to save to disk. The message omits secrets, configs,
-   * registry credentials and transient state.
-   */
+  /** Returns the assignments that are safe to save to disk (`saved-items.ts`), as one complete message. */
   forDisk(): Assignments {
     const keys = [...this.#items.values()].flatMap((items) => [...items.keys()]);
-    return { ...this.changesForDisk(keys), complete: true };
+    const message = this.changesForDisk(keys);
+    return { ...message, changes: message.changes.filter(({ item }) => item), complete: true };
   }
 
   /** Like `forDisk`, but returns an incremental message with the current state of some keys. */
   changesForDisk(keys: Iterable<string>): Assignments {
     const changes: AssignmentChange[] = [];
     for (const key of keys) {
-      if (NOT_OF_NETWORKS.has(kindOf(key))) continue;
+      if (UNSAVED_KINDS.has(kindOf(key))) continue;
       const item = this.item(key);
-      changes.push({ key, item: item && forDisk(item) });
+      const task = valueOfKind('task', item);
+      const isOmitted = task !== undefined && this.#ended.has(key) && startsAfterBoot(task);
+      changes.push({ key, item: item && !isOmitted ? itemForDisk(item) : undefined });
     }
     const revision = this.#revision;
     return { complete: false, appliesTo: 0, resultsIn: 0, revision, changes, more: false };
@@ -235,12 +260,6 @@ export function valueOfKind<C extends Case>(kind: C, item: AssignmentItem | unde
   return item?.item?.$case === kind ? (item.item.value as Values[C]) : undefined;
 }
 
-function forDisk(item: AssignmentItem): AssignmentItem {
-  if (item.item?.$case !== 'task') return item;
-  const task = item.item.value;
-  const container = task.spec?.container;
-  if (task.spec === undefined || container === undefined || container.registryAuth === '')
-    return { item: item.item };
-  const spec = { ...task.spec, container: { ...container, registryAuth: '' } };
-  return { item: { $case: 'task', value: { ...task, spec } } };
+function startsAfterBoot({ restartsInPlace = false, desiredState, status }: Task): boolean {
+  return restartsInPlace && isWanted(desiredState) && !isTerminal(status?.state ?? TaskState.NEW);
 }

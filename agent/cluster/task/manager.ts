@@ -16,6 +16,7 @@ import type { Log } from '../../../shared/log.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import { keyOf } from '../../../shared/topics/keys.ts';
 import type { LocalTask } from '../../api/engine/types.ts';
 import { removeWithVolumes } from '../../containers/common/remove-container.ts';
 import {
@@ -30,10 +31,12 @@ import type { LogSource } from '../logs/publisher.ts';
 import { type AssignmentFile, AssignmentSaver } from './assignment-saver.ts';
 import { type Assigned, AssignmentSet, valueOfKind, viewUpdateOf } from './assignment-set.ts';
 import { adoptedTask, attachedTask, detachTask, hasOnlyNodeLocalNetworks } from './attach.ts';
+import { BootGate, type BootGateDeps } from './boot-gate.ts';
 import { DriverSecrets, type FetchSecret } from './driver-secrets.ts';
 import { keepableVolumes } from './kept-volumes.ts';
 import { type AppliedRevisions, LoadBalancerSync } from './load-balancer-sync.ts';
 import { localTasksOf } from './local-tasks.ts';
+import { changesForStatus, changesForStopped } from './own-endpoints.ts';
 import { type ContactFile, PartitionGuard } from './partition-guard.ts';
 import {
   fixedHostPorts,
@@ -43,7 +46,9 @@ import {
   writtenSources,
 } from './predecessors.ts';
 import { ProgressDelay } from './progress-delay.ts';
+import { Revocations } from './revocations.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
+import { completions, type OwnItems, savedRoutesProblem } from './saved-items.ts';
 import type { StartedTask } from './shared-network.ts';
 import { UnreachableEndpoints } from './unreachable-endpoints.ts';
 
@@ -58,19 +63,24 @@ export type TaskManagerDeps = Readonly<
     | 'startedTasks'
     | 'formerWriters'
     | 'formerListeners'
-  > & {
-    /** If omitted, secrets from drivers are unavailable. */
-    fetchSecret?: FetchSecret;
-    /** The daemon's defaults for tasks, if any. */
-    defaults?: TaskDefaults;
-    /** The HTTP proxy, whose applied revision includes that of the data plane. */
-    proxy?: AppliedRevisions & { assignments(message: Assignments, assigned: Assigned): void };
-    file: AssignmentFile;
-    /** If omitted, the time without managers counts from the start of this process. */
-    contactFile?: ContactFile;
-    clock: Clock;
-    log: Log;
-  }
+    | 'untilAdmitted'
+  > &
+    BootGateDeps & {
+      /** If omitted, secrets from drivers are unavailable. */
+      fetchSecret?: FetchSecret;
+      /** The daemon's defaults for tasks, if any. */
+      defaults?: TaskDefaults;
+      /** The HTTP proxy, whose applied revision includes that of the data plane. */
+      proxy?: AppliedRevisions & {
+        readonly isRunning?: boolean;
+        assignments(message: Assignments, assigned: Assigned): void;
+      };
+      file: AssignmentFile;
+      /** If omitted, the time without managers counts from the start of this process. */
+      contactFile?: ContactFile;
+      clock: Clock;
+      log: Log;
+    }
 >;
 
 const WITHOUT_MANAGERS: FetchSecret = () =>
@@ -93,6 +103,8 @@ export class TaskManager {
   readonly #guard: PartitionGuard;
   readonly #statuses: ProgressDelay;
   readonly #saver: AssignmentSaver;
+  readonly #revocations: Revocations;
+  readonly #boot: BootGate;
   /** Task containers that have not been matched to an assignment yet. */
   #orphans = new Map<string, Container>();
   readonly #orphanRemovals = new Set<Promise<void>>();
@@ -100,6 +112,9 @@ export class TaskManager {
   #dataPathPort = 4789;
   #blocksEgress = false;
   #synchronized = false;
+  /** Whether the proxy follows the set. Until then, a proxy that an earlier shoald started stays unchanged. */
+  #configuresProxy = false;
+  #routesProblem: string | undefined;
   /**
    * The network attachment tasks of standalone containers. They have no `TaskRunner`, because the code that creates a
    * standalone container manages its attachments.
@@ -110,6 +125,8 @@ export class TaskManager {
     this.#deps = deps;
     this.#unreachable = new UnreachableEndpoints(deps.host.nodeId, this.#set);
     this.#saver = new AssignmentSaver(this.#set, deps);
+    this.#revocations = new Revocations(this.#saver);
+    this.#boot = new BootGate(this.#set, deps);
     this.#driverSecrets = new DriverSecrets(deps.fetchSecret ?? WITHOUT_MANAGERS);
     this.#statuses = new ProgressDelay(
       deps.clock,
@@ -120,7 +137,11 @@ export class TaskManager {
         ).length,
     );
     this.#loadBalancerSync = new LoadBalancerSync(deps.proxy ?? deps.dataPlane, deps.clock);
-    const tasks = () => [...this.#runners.values()].map(({ task }) => task);
+    // A task that waits after a boot has no process, and keeps its container until a leader decides.
+    const tasks = () =>
+      [...this.#runners.values()].flatMap(({ task }) =>
+        this.#boot.isWaiting(task.id) ? [] : task,
+      );
     this.#guard = new PartitionGuard(deps, tasks, (task, afterMs) => {
       const facts = { task: task.id, service: task.serviceName, afterMs };
       deps.log.warn(
@@ -145,6 +166,12 @@ export class TaskManager {
       }),
     );
     if (saved !== undefined) this.#set.apply(saved);
+    const isStopped = (id: string) => {
+      const task = valueOfKind('task', this.#set.item(keyOf.task(id)));
+      if (task !== undefined && isAttachment(task)) return false;
+      return !['running', 'paused'].includes(this.#orphans.get(id)?.state.status ?? '');
+    };
+    this.#set.apply(this.#localMessage(changesForStopped(this.#set, host.nodeId, isStopped)));
     const kept = this.#set
       .tasks()
       .filter((task) => this.#orphans.has(task.id))
@@ -175,6 +202,28 @@ export class TaskManager {
   /** Records that the managers confirmed this host as alive at the given monotonic time. */
   seen(atMs: number): void {
     this.#guard.seen(atMs);
+    this.#boot.seen(atMs);
+  }
+
+  /** Records that a session has opened or ended. */
+  setConnected(isConnected: boolean): void {
+    this.#boot.setLeader(isConnected ? 'expected' : 'none');
+    for (const [id, status] of this.#reported) this.#followStatus(id, status);
+  }
+
+  /** Starts the saved tasks and routes if no leader is found. Call it after `adopt`. */
+  fallBackToSaved(signal: AbortSignal): Promise<void> {
+    return this.#boot.run((own) => this.#useSaved(own), signal);
+  }
+
+  /** Why the proxy cannot serve all of its routes without a leader. */
+  get routesProblem(): string | undefined {
+    return this.#routesProblem;
+  }
+
+  /** Writes the changes of the assignments that are not saved yet. Call it after the session has closed. */
+  close(): Promise<void> {
+    return this.#saver.close();
   }
 
   /** Stops or resumes the traffic between this host's tasks and those that overlay traffic cannot reach. */
@@ -193,6 +242,13 @@ export class TaskManager {
 
   assignments(message: Assignments): void {
     const diff = this.#set.apply(message);
+    this.#saver.saveSoon(message);
+    this.#revoke(diff.revoked);
+    if (message.complete) {
+      this.#configuresProxy = true;
+      this.#routesProblem = undefined;
+      this.#boot.setLeader('current');
+    }
     const local = this.#unreachable.filter(message);
     const { dataPlane } = this.#deps;
     if (message.complete) this.#setView();
@@ -222,7 +278,7 @@ export class TaskManager {
     for (const task of added) this.#add(task);
     if (message.complete) void this.#dropOrphans();
     if (tasks.length > 0) this.#guard.check();
-    this.#saver.saveSoon(message);
+    this.#boot.wake();
   }
 
   /** Returns the attachment tasks of this host's standalone containers, and the store index that they reflect. */
@@ -295,17 +351,58 @@ export class TaskManager {
 
   #changeEndpoints(changes: AssignmentChange[]): void {
     this.#updateDataPlane(changes);
-    // The proxy's routes are not saved, so an adopted proxy stays unchanged until a manager has sent them.
-    if (changes.length === 0 || !this.#synchronized) return;
+    if (changes.length > 0 && this.#configuresProxy) this.#updateProxy(this.#localMessage(changes));
+  }
+
+  /** Returns a message with changes that this node has derived itself. */
+  #localMessage(changes: AssignmentChange[]): Assignments {
     const { revision } = this.#set;
-    this.#updateProxy({
-      complete: false,
-      appliesTo: 0,
-      resultsIn: 0,
-      revision,
-      changes,
-      more: false,
-    });
+    return { complete: false, appliesTo: 0, resultsIn: 0, revision, changes, more: false };
+  }
+
+  /** Changes the set without a leader. The first message of the next session replaces the result. */
+  #applyLocally(changes: AssignmentChange[]): void {
+    if (changes.length === 0) return;
+    const message = this.#localMessage(changes);
+    this.#set.apply(message);
+    this.#changeEndpoints(this.#unreachable.filter(message).changes);
+  }
+
+  #useSaved(own: OwnItems | undefined): void {
+    const { proxy, diskState, log } = this.#deps;
+    if (own !== undefined) {
+      this.#applyLocally(completions(this.#set, own));
+      for (const [id, status] of this.#reported) this.#followStatus(id, status);
+    }
+    // A proxy that a leader has configured since the boot has certificates that the saved items lack.
+    const hasMore = own === undefined && diskState?.() === 'confirmed';
+    if (proxy?.isRunning && (hasMore || this.#set.proxySettings() === undefined)) return;
+    this.#configuresProxy = true;
+    this.#updateProxy({ ...this.#localMessage([]), complete: true });
+    this.#routesProblem = savedRoutesProblem(this.#set.items(), own?.summary);
+    if (this.#routesProblem !== undefined) log.warn(this.#routesProblem);
+  }
+
+  /** Without a leader, this node's own statuses decide which of its tasks receive traffic from it. */
+  #followStatus(taskId: string, status: TaskStatus): void {
+    const task = this.#boot.hasLeader ? undefined : this.task(taskId);
+    if (task !== undefined) this.#applyLocally(changesForStatus(this.#set, task, status));
+  }
+
+  #report(task: Task, status: TaskStatus): void {
+    this.#followStatus(task.id, status);
+    const send = () => this.#statuses.report(task, status);
+    if (!isTerminal(status.state)) return void send();
+    const ended = this.#set.markEnded(task.id);
+    if (ended !== undefined) {
+      this.#saver.saveSoon({ complete: false, changes: [{ key: keyOf.task(task.id) }] });
+      this.#revoke([ended]);
+    }
+    this.#revocations.afterSave(task.id, send);
+  }
+
+  #revoke(tasks: readonly Task[]): void {
+    this.#revocations.add(tasks, (id) => valueOfKind('task', this.#set.item(keyOf.task(id))));
   }
 
   #updateDataPlane(changes: AssignmentChange[]): void {
@@ -394,9 +491,13 @@ export class TaskManager {
   #awaited(
     task: Task,
     select: (task: Task, stopping: readonly StoppingTask[]) => StoppingTask[],
+    others: readonly StoppingTask[] = [],
   ): Promise<void>[] {
     const stopping = [...this.#runners.values()].flatMap((runner) => runner.stopping ?? []);
-    return [...select(task, stopping).map(({ released }) => released), ...this.#orphanRemovals];
+    return [
+      ...select(task, [...stopping, ...others]).map(({ released }) => released),
+      ...this.#orphanRemovals,
+    ];
   }
 
   #withDefaults(task: Task): Task {
@@ -435,7 +536,9 @@ export class TaskManager {
         driverSecrets: this.#driverSecrets,
         startedTasks: () => this.#startedTasks(),
         formerWriters: (own) =>
-          writtenSources(own).length === 0 ? [] : this.#awaited(own, formerWriters),
+          writtenSources(own).length === 0
+            ? []
+            : this.#awaited(own, formerWriters, this.#revocations.unsaved),
         formerListeners: (own) =>
           fixedHostPorts(own).length === 0 ? [] : this.#awaited(own, formerListeners),
         secret: (id) => this.#set.secret(id),
@@ -445,7 +548,12 @@ export class TaskManager {
         report: (id, status) => {
           if (isTerminal(status.state)) this.#driverSecrets.release(id);
           this.#reported.set(id, status);
-          this.#statuses.report(task, status);
+          this.#report(task, status);
+        },
+        untilAdmitted: async (...request) => {
+          const result = await this.#boot.untilAdmitted(...request);
+          this.#guard.check();
+          return result;
         },
       },
       task,

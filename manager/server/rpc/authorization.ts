@@ -51,6 +51,7 @@ export const ACCESS: Readonly<Record<MethodPath, readonly CallerKind[]>> = {
   '/shoal.v1.Dispatcher/ReportVolume': NODES, // Only for the node's own claims.
   '/shoal.v1.Dispatcher/RenewVolumeLeases': NODES,
   '/shoal.v1.Dispatcher/CheckIn': NODES,
+  '/shoal.v1.Dispatcher/ReadOwnItems': THIS_HOST,
   '/shoal.v1.Dispatcher/ReportCopiedDisk': NODES, // Only about the node itself.
   '/shoal.v1.Dispatcher/ProposeReplication': NODES, // Only for the node's own copies.
 

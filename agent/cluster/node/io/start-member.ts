@@ -82,6 +82,7 @@ import { readInventory, withGpus } from './inventory.ts';
 import { localManager } from './local-manager.ts';
 import type { NodeStore } from './node-store.ts';
 import { openIncarnation } from './open-incarnation.ts';
+import { readOwnItems } from './read-own-items.ts';
 import { renewCertificate } from './renew.ts';
 import { createTaskRuntime, describeNode, type HostParts, nodeRanges } from './task-runtime.ts';
 import { clusterVolumeNames, servicesOfVolume } from './volume-queries.ts';
@@ -545,6 +546,9 @@ export async function startMember(
       neighboursOf: (taskId) => sharing.neighboursOf(taskId),
       readBlob: blobFetcher(blobs, identity, () => directory.targets()),
       fetchSecret: secretFetcher(identity, () => directory.targets()),
+      readOwnItems: async (request, signal) =>
+        directory.hasLocal ? readOwnItems(socketPath, request, signal) : undefined,
+      diskState: () => incarnation.keeper.diskState,
       clusterVolumes,
       driverTasks: csi.tasks,
       sendSamples: (samples) => session.sample(samples),

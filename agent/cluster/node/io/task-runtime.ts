@@ -56,6 +56,7 @@ import { ProxyLauncher, type ProxyLauncherOptions } from '../../../network/proxy
 import type { AgentFlags } from '../../../settings/flags.ts';
 import type { HostPaths } from '../../../settings/paths.ts';
 import { ProxyController, type ProxyControllerDeps } from '../../proxy/controller.ts';
+import type { DiskState } from '../../task/boot-admission.ts';
 import type { FetchSecret } from '../../task/driver-secrets.ts';
 import { SCRATCH_FILES } from '../../task/import-watch.ts';
 import { assignmentFile } from '../../task/io/assignment-file.ts';
@@ -65,6 +66,7 @@ import { pendingInput, portReader } from '../../task/io/listening.ts';
 import { filesOpenForWriting } from '../../task/io/open-files.ts';
 import { ignoresSignal } from '../../task/io/signals.ts';
 import { TaskManager } from '../../task/manager.ts';
+import type { ReadOwnItems } from '../../task/saved-items.ts';
 import { ClusterVolumes } from '../../volumes/cluster-volumes.ts';
 import type { DriverTasks } from '../../volumes/csi/io/driver-tasks.ts';
 import { HostCsi } from '../../volumes/csi/io/host-csi.ts';
@@ -142,6 +144,8 @@ export function createTaskRuntime(
     neighboursOf: (taskId: string) => ImagePeers;
     fetchSecret: FetchSecret;
     readBlob: ShippedMountsDeps['readBlob'];
+    readOwnItems: ReadOwnItems;
+    diskState: () => DiskState;
     clusterVolumes: ClusterVolumes;
     driverTasks: DriverTasks;
     sendSamples: (samples: TaskSamples) => void;

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { Limiter } from '../../../../shared/async/limiter.ts';
 import { Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
-import { createDirectory } from '../../../../shared/io/disk-sync.ts';
+import { createDirectory, removeDurably } from '../../../../shared/io/disk-sync.ts';
 import { replaceFile } from '../../../../shared/io/replace-file.ts';
 import { removeMigrationCopies } from '../../../host/migration/io/copies.ts';
 import type { AssignmentFile } from '../assignment-saver.ts';
@@ -57,6 +57,11 @@ export function assignmentFile(path: string): AssignmentFile {
         if (leftBytes < 0 || !(await appendRecord(path, record))) return false;
         freeBytes = leftBytes;
         return true;
+      }),
+    remove: () =>
+      writes.run(() => {
+        freeBytes = 0;
+        return removeDurably(path);
       }),
   };
 }

@@ -59,7 +59,8 @@ export function planRoute(
       .filter((each) => each.route === route.name)
       .flatMap((each) => each.taskIds.map((taskId) => [taskId, each] as const)),
   );
-  const tasks = route.redirectTo ? [] : [...service.backends];
+  const hasNoTasks = route.redirectTo || service.routes.withheld?.names.includes(route.name);
+  const tasks = hasNoTasks ? [] : [...service.backends];
   const servers = tasks.flatMap(([taskId, address]) => {
     const target = targetOf(address, previous.get(taskId) ?? route);
     if (target === undefined) return [];
@@ -67,7 +68,7 @@ export function planRoute(
   });
   const canaries = servers.filter(({ isCanary }) => isCanary).length;
   const isSplit = canaries > 0 && canaries < servers.length;
-  const isHolding = hold && servers.length === 0 && !route.redirectTo;
+  const isHolding = hold && servers.length === 0 && !hasNoTasks;
 
   const owner = `${serviceId}/${route.name}`;
   const groups = isSplit ? [owner, `${owner}/canary`] : [owner];

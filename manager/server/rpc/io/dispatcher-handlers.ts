@@ -2,12 +2,18 @@ import type { Clock } from '../../../../shared/clock.ts';
 import {
   type CheckInRequest,
   DispatcherService,
+  type OwnItemsRequest,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { IdentitySource } from '../../../../shared/pki/identity.ts';
 import { signImageTicket } from '../../../../shared/pki/io/image-ticket.ts';
 import { DATA_PATH_PORT } from '../../../../shared/process/manager-start.ts';
 import type { Random } from '../../../../shared/random.ts';
-import { handleBidi, handleUnary, type RpcServer } from '../../../../shared/rpc/io/server.ts';
+import {
+  handleBidi,
+  handleServerStream,
+  handleUnary,
+  type RpcServer,
+} from '../../../../shared/rpc/io/server.ts';
 import type { Control } from '../../../api/control/control.ts';
 import type { LogBroker } from '../../../api/logs/broker.ts';
 import { recordCopiedDisk } from '../../../nodes/dispatcher/copied-disk.ts';
@@ -15,6 +21,7 @@ import type { Dispatcher } from '../../../nodes/dispatcher/dispatcher.ts';
 import { driverSecret, type PluginCall } from '../../../nodes/dispatcher/driver-secret.ts';
 import { copySources, imageSources } from '../../../nodes/dispatcher/image-sources.ts';
 import { probeOverlay, reachesNode } from '../../../nodes/dispatcher/io/reach-node.ts';
+import { ownItems } from '../../../nodes/dispatcher/own-items.ts';
 import { standbyTasks } from '../../../nodes/dispatcher/standby-tasks.ts';
 import type { Consensus } from '../../../raft/client/consensus.ts';
 import { currentCopyOf, isNeededCopy, usesOfCopy } from '../../../safety/needed-copies.ts';
@@ -49,6 +56,7 @@ export const DISPATCHER_ON_SERVER = {
   renewVolumeLeases: DispatcherService.renewVolumeLeases,
   checkIn: DispatcherService.checkIn,
   reportCopiedDisk: DispatcherService.reportCopiedDisk,
+  readOwnItems: DispatcherService.readOwnItems,
 } as const;
 
 /**
@@ -167,6 +175,15 @@ export function dispatcherHandlers(methods: Methods, deps: DispatcherHandlerDeps
     reportCopiedDisk: handleUnary(
       methods.onLeader(DispatcherService.reportCopiedDisk, (request, signal, { nodeId }) =>
         recordCopiedDisk(deps, nodeId, request, signal),
+      ),
+    ),
+    readOwnItems: handleServerStream(
+      methods.stream(
+        DispatcherService.readOwnItems.path,
+        async function* (request: OwnItemsRequest, _signal, { nodeId }) {
+          const replica = { view: store, status: deps.consensus.status(), nowMs: clock.now() };
+          yield* ownItems(replica, nodeId, request);
+        },
       ),
     ),
     renewVolumeLeases: handleUnary(

@@ -9,10 +9,12 @@ import {
   Client,
   type ClientDuplexStream,
   type ClientOptions,
+  type ClientReadableStream,
   type ClientUnaryCall,
   type ClientWritableStream,
   type handleBidiStreamingCall,
   type handleClientStreamingCall,
+  type handleServerStreamingCall,
   type handleUnaryCall,
   makeGenericClientConstructor,
   type Metadata,
@@ -38,6 +40,33 @@ import {
 } from "./objects.ts";
 import { ReplicationProposal, ReplicationVerdict } from "./replication.ts";
 import { TaskStatusChange } from "./store.ts";
+
+export interface OwnItemsRequest {
+  /** The tasks in the node's saved assignments. */
+  taskIds: string[];
+  /** The store index that the saved assignments reflect. */
+  revision: number;
+}
+
+export interface OwnItem {
+  kind:
+    | //
+    /** Sent as the first message. */
+    { $case: "summary"; value: OwnItemsSummary }
+    | //
+    /** A secret, a config, or an item of the HTTP proxy. */
+    { $case: "change"; value: AssignmentChange }
+    | undefined;
+}
+
+export interface OwnItemsSummary {
+  /** The index of the replica. It can be lower than the revision of the request. */
+  revision: number;
+  /** The tasks of the request that the replica shows as stopped, ended or deleted. */
+  stoppedTaskIds: string[];
+  /** The host names whose certificates have expired. */
+  expiredHosts: string[];
+}
 
 export interface CheckInRequest {
   bootId: string;
@@ -743,6 +772,233 @@ export interface LogSubscriptionChange {
   /** The node's tasks that match the subscription. */
   taskIds: string[];
 }
+
+function createBaseOwnItemsRequest(): OwnItemsRequest {
+  return { taskIds: [], revision: 0 };
+}
+
+export const OwnItemsRequest: MessageFns<OwnItemsRequest> = {
+  encode(message: OwnItemsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.taskIds) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).int64(message.revision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnItemsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnItemsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskIds.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OwnItemsRequest>): OwnItemsRequest {
+    return OwnItemsRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OwnItemsRequest>): OwnItemsRequest {
+    const message = createBaseOwnItemsRequest();
+    message.taskIds = object.taskIds?.map((e) => e) || [];
+    message.revision = object.revision ?? 0;
+    return message;
+  },
+};
+
+function createBaseOwnItem(): OwnItem {
+  return { kind: undefined };
+}
+
+export const OwnItem: MessageFns<OwnItem> = {
+  encode(message: OwnItem, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    switch (message.kind?.$case) {
+      case "summary":
+        OwnItemsSummary.encode(message.kind.value, writer.uint32(10).fork()).join();
+        break;
+      case "change":
+        AssignmentChange.encode(message.kind.value, writer.uint32(18).fork()).join();
+        break;
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnItem {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnItem();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.kind = { $case: "summary", value: OwnItemsSummary.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.kind = { $case: "change", value: AssignmentChange.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OwnItem>): OwnItem {
+    return OwnItem.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OwnItem>): OwnItem {
+    const message = createBaseOwnItem();
+    switch (object.kind?.$case) {
+      case "summary": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "summary", value: OwnItemsSummary.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "change": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "change", value: AssignmentChange.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+    }
+    return message;
+  },
+};
+
+function createBaseOwnItemsSummary(): OwnItemsSummary {
+  return { revision: 0, stoppedTaskIds: [], expiredHosts: [] };
+}
+
+export const OwnItemsSummary: MessageFns<OwnItemsSummary> = {
+  encode(message: OwnItemsSummary, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).int64(message.revision);
+    }
+    for (const v of message.stoppedTaskIds) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.expiredHosts) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnItemsSummary {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnItemsSummary();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.stoppedTaskIds.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.expiredHosts.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<OwnItemsSummary>): OwnItemsSummary {
+    return OwnItemsSummary.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<OwnItemsSummary>): OwnItemsSummary {
+    const message = createBaseOwnItemsSummary();
+    message.revision = object.revision ?? 0;
+    message.stoppedTaskIds = object.stoppedTaskIds?.map((e) => e) || [];
+    message.expiredHosts = object.expiredHosts?.map((e) => e) || [];
+    return message;
+  },
+};
 
 function createBaseCheckInRequest(): CheckInRequest {
   return { bootId: "", counter: 0 };
@@ -6610,6 +6866,19 @@ export const DispatcherService = {
     responseSerialize: (value: CopiedDiskResponse): Buffer => Buffer.from(CopiedDiskResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): CopiedDiskResponse => CopiedDiskResponse.decode(value),
   },
+  /**
+   * Returns the confidential items that the node on this manager's host does not save. It reads this manager's replica,
+   * and needs no leader.
+   */
+  readOwnItems: {
+    path: "/shoal.v1.Dispatcher/ReadOwnItems" as const,
+    requestStream: false as const,
+    responseStream: true as const,
+    requestSerialize: (value: OwnItemsRequest): Buffer => Buffer.from(OwnItemsRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): OwnItemsRequest => OwnItemsRequest.decode(value),
+    responseSerialize: (value: OwnItem): Buffer => Buffer.from(OwnItem.encode(value).finish()),
+    responseDeserialize: (value: Buffer): OwnItem => OwnItem.decode(value),
+  },
 } as const;
 
 export interface DispatcherServer extends UntypedServiceImplementation {
@@ -6650,6 +6919,11 @@ export interface DispatcherServer extends UntypedServiceImplementation {
   checkIn: handleUnaryCall<CheckInRequest, CheckInResponse>;
   /** Records that the caller is a second server with a node's identity, or that its disk has lost writes. */
   reportCopiedDisk: handleUnaryCall<CopiedDisk, CopiedDiskResponse>;
+  /**
+   * Returns the confidential items that the node on this manager's host does not save. It reads this manager's replica,
+   * and needs no leader.
+   */
+  readOwnItems: handleServerStreamingCall<OwnItemsRequest, OwnItem>;
 }
 
 export interface DispatcherClient extends Client {
@@ -6889,6 +7163,16 @@ export interface DispatcherClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: CopiedDiskResponse) => void,
   ): ClientUnaryCall;
+  /**
+   * Returns the confidential items that the node on this manager's host does not save. It reads this manager's replica,
+   * and needs no leader.
+   */
+  readOwnItems(request: OwnItemsRequest, options?: Partial<CallOptions>): ClientReadableStream<OwnItem>;
+  readOwnItems(
+    request: OwnItemsRequest,
+    metadata?: Metadata,
+    options?: Partial<CallOptions>,
+  ): ClientReadableStream<OwnItem>;
 }
 
 export const DispatcherClient = /* @__PURE__ */ makeGenericClientConstructor(DispatcherService, "shoal.v1.Dispatcher") as unknown as {

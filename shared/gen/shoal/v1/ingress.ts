@@ -53,7 +53,18 @@ export interface ServiceRoutes {
     | boolean
     | undefined;
   /** Set while the calls to the service's internal routes pass through the proxies. */
-  internal?: InternalAddresses | undefined;
+  internal?:
+    | InternalAddresses
+    | undefined;
+  /**
+   * The routes that receive no backends, because the node has read them from its disk, which lacks their password hashes
+   * and header values. Managers never set this field.
+   */
+  withheld?: RouteNames | undefined;
+}
+
+export interface RouteNames {
+  names: string[];
 }
 
 export interface InternalAddresses {
@@ -553,6 +564,7 @@ function createBaseServiceRoutes(): ServiceRoutes {
     notListening: undefined,
     queuesByDefault: undefined,
     internal: undefined,
+    withheld: undefined,
   };
 }
 
@@ -584,6 +596,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     }
     if (message.internal !== undefined) {
       InternalAddresses.encode(message.internal, writer.uint32(178).fork()).join();
+    }
+    if (message.withheld !== undefined) {
+      RouteNames.encode(message.withheld, writer.uint32(186).fork()).join();
     }
     return writer;
   },
@@ -673,6 +688,14 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
             message.internal = InternalAddresses.decode(reader, reader.uint32());
             continue;
           }
+          case 23: {
+            if (tag !== 186) {
+              break;
+            }
+
+            message.withheld = RouteNames.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -705,6 +728,64 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     message.internal = (object.internal !== undefined && object.internal !== null)
       ? InternalAddresses.fromPartial(object.internal)
       : undefined;
+    message.withheld = (object.withheld !== undefined && object.withheld !== null)
+      ? RouteNames.fromPartial(object.withheld)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRouteNames(): RouteNames {
+  return { names: [] };
+}
+
+export const RouteNames: MessageFns<RouteNames> = {
+  encode(message: RouteNames, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RouteNames {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRouteNames();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RouteNames>): RouteNames {
+    return RouteNames.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RouteNames>): RouteNames {
+    const message = createBaseRouteNames();
+    message.names = object.names?.map((e) => e) || [];
     return message;
   },
 };

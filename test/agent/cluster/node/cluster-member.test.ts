@@ -53,6 +53,10 @@ function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps[
       tasks.port = port;
     },
     setUnreachableNodes: () => undefined,
+    setConnected: () => undefined,
+    fallBackToSaved: async () => undefined,
+    close: async () => undefined,
+    routesProblem: undefined,
     adopt: async () => {
       tasks.portAtAdoption = tasks.port;
     },

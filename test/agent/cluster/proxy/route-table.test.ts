@@ -5,7 +5,7 @@ import { AssignmentSet } from '../../../../agent/cluster/task/assignment-set.ts'
 import fc from '../../../support/properties.ts';
 import * as items from './items.ts';
 
-const { certificate, challenge, endpoint, message, removal, routes, settings, settingsOf } = items;
+const { certificate, challenge, endpoint, message, removal, routes, settingsOf } = items;
 
 const anyChange = fc
   .tuple(
@@ -70,9 +70,9 @@ test('a ready task is no backend while it listens on no route', (t) => {
   t.deepEqual(backends(), ['a1', 'a2']);
 });
 
-test("the proxy's items are never saved to disk", (t) => {
+test('certificates and challenges are never saved to disk', (t) => {
   const set = new AssignmentSet();
-  const changes = [settings(), routes('a'), certificate('x'), challenge('t')];
+  const changes = [certificate('x'), challenge('t')];
   set.apply(message(1, changes, true));
   t.deepEqual(set.forDisk().changes, []);
   t.deepEqual(set.changesForDisk(changes.map(({ key }) => key)).changes, []);

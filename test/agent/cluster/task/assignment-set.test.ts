@@ -97,7 +97,7 @@ test('sampling assignments are tracked per service, change no network and are no
   };
   set.apply(message(true, [{ key: 'task/a', item: task('a') }]));
   const diff = set.apply(message(false, [{ key: 'sampling/s', item: sampling }]));
-  t.deepEqual(diff, { tasks: [], removedTasks: [], networkChanged: false });
+  t.deepEqual(diff, { tasks: [], removedTasks: [], revoked: [], networkChanged: false });
   t.deepEqual([...set.samplings()], [['s', { serviceId: 's', resources: true, requests: false }]]);
   const restored = new AssignmentSet();
   restored.apply(set.forDisk());

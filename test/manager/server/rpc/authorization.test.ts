@@ -40,6 +40,7 @@ const EXPECTED: Readonly<Record<string, string>> = {
   'Dispatcher/CheckInbound': '                        no  yes yes yes',
   'Dispatcher/ReportVolume': '                        no  yes yes yes',
   'Dispatcher/CheckIn': '                             no  yes yes yes',
+  'Dispatcher/ReadOwnItems': '                        no  no  no  yes',
   'Dispatcher/ReportCopiedDisk': '                    no  yes yes yes',
   'Dispatcher/ProposeReplication': '                  no  yes yes yes',
   'Dispatcher/RenewVolumeLeases': '                   no  yes yes yes',

@@ -10,10 +10,16 @@ import {
   AttachNetworkResponse,
   DispatcherService,
   ManagerMessage,
+  type OwnItem,
 } from '../../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { IdentityHolder } from '../../../../../shared/pki/identity.ts';
 import { createRootCa } from '../../../../../shared/pki/io/x509.ts';
-import { handleBidi, handleUnary, RpcServer } from '../../../../../shared/rpc/io/server.ts';
+import {
+  handleBidi,
+  handleServerStream,
+  handleUnary,
+  RpcServer,
+} from '../../../../../shared/rpc/io/server.ts';
 import { issueIdentity } from '../../../../support/identity.ts';
 
 /** Starts a local manager that acknowledges each heartbeat. */
@@ -45,6 +51,9 @@ async function start(t: ExecutionContext) {
     proposeReplication: handleUnary(() => ({ accepted: false, reason: '' })),
     reportVolume: handleUnary(() => ({})),
     checkIn: handleUnary(() => ({ highest: 0, hasLeader: true, callerAddress: '' })),
+    readOwnItems: handleServerStream(async function* (): AsyncGenerator<OwnItem> {
+      yield { kind: undefined };
+    }),
     reportCopiedDisk: handleUnary(() => ({ mayRejoin: false })),
     renewVolumeLeases: handleUnary(() => ({ leases: [] })),
     listVolumeUsers: handleUnary(() => ({ services: [] })),

@@ -1,0 +1,71 @@
+// Without a leader, nobody updates the endpoints of a node's own tasks. The node then derives their readiness from its own
+// statuses, by the managers' rules in `manager/model/nodes/items.ts` and `manager/model/routes/route-readiness.ts`.
+
+import type { AssignmentChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
+import { routePorts } from '../../../shared/model/http/routes.ts';
+import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { keyOf } from '../../../shared/topics/keys.ts';
+import { type AssignmentSet, valueOfKind } from './assignment-set.ts';
+
+type Items = Pick<AssignmentSet, 'item'>;
+
+/** Returns the changes that make the endpoints and routes of a local task match its status. */
+export function changesForStatus(set: Items, task: Task, status: TaskStatus): AssignmentChange[] {
+  const isReplica = isWanted(task.desiredState) && !isPreStart(task);
+  const isRunning = isReplica && status.state === TaskState.RUNNING;
+  const ready = isRunning && status.healthy;
+  const seeksPeers =
+    isReplica &&
+    status.state === TaskState.STARTING &&
+    (AVAILABILITY_GROUP_LABEL in task.serviceLabels || hasComposeLifecycle(task.serviceLabels));
+  const starting = (isRunning && !ready) || seeksPeers || undefined;
+  const keys = task.networks.map(({ networkId }) => keyOf.endpoint(networkId, task.id));
+  return [
+    ...keys.flatMap((key) => endpointChange(set, key, ready, starting)),
+    ...(ready ? routeChanges(set, task, status.closedPorts?.ports ?? []) : []),
+  ];
+}
+
+/** Returns the changes that take a node's tasks without a process out of load balancing. */
+export function changesForStopped(
+  set: Pick<AssignmentSet, 'item' | 'items'>,
+  nodeId: string,
+  isStopped: (taskId: string) => boolean,
+): AssignmentChange[] {
+  return [...set.items()].flatMap(({ key, item }) => {
+    const endpoint = valueOfKind('endpoint', item);
+    const isDown = endpoint?.nodeId === nodeId && isStopped(endpoint.taskId);
+    return isDown ? endpointChange(set, key, false, undefined) : [];
+  });
+}
+
+function endpointChange(
+  set: Items,
+  key: string,
+  ready: boolean,
+  starting: true | undefined,
+): AssignmentChange[] {
+  const endpoint = valueOfKind('endpoint', set.item(key));
+  if (endpoint === undefined) return [];
+  if (endpoint.ready === ready && !endpoint.starting === !starting) return [];
+  return [{ key, item: { item: { $case: 'endpoint', value: { ...endpoint, ready, starting } } } }];
+}
+
+function routeChanges(set: Items, task: Task, closed: readonly number[]): AssignmentChange[] {
+  const keys = [keyOf.routes(task.serviceId), keyOf.internalRoutes(task.serviceId)];
+  return keys.flatMap((key): AssignmentChange[] => {
+    const service = valueOfKind('routes', set.item(key));
+    if (service === undefined) return [];
+    const listed = service.notListening?.taskIds ?? [];
+    const isClosed =
+      closed.length > 0 && routePorts(service.routes).every((port) => closed.includes(port));
+    if (listed.includes(task.id) === isClosed) return [];
+    const taskIds = isClosed ? [...listed, task.id] : listed.filter((id) => id !== task.id);
+    const value = { ...service, notListening: { taskIds } };
+    return [{ key, item: { item: { $case: 'routes', value } } }];
+  });
+}
