@@ -82,7 +82,7 @@ export const GUESSES: Readonly<Record<string, string>> = {
   'logs --invert-match': 'logs --exclude PATTERN',
   'service stop': 'service scale SERVICE=0',
   'service start': 'service scale SERVICE=1',
-  'service update --force': 'service restart SERVICE',
+  'service update --force': 'service restart --recreate SERVICE',
   'service update --rollback': 'service rollback SERVICE',
   'service update --replicas': 'service scale SERVICE=REPLICAS',
   ...Object.fromEntries(

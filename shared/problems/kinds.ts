@@ -241,7 +241,7 @@ const TABLE = {
     condition:
       'Two members of an [availability group](safety.md#availability-groups) run on the same node, although one of them could run on a node that has no member of the group. This can happen after you drain a node.',
     delayMs: MINUTE,
-    remedy: 'run "shoal service restart NAME" to schedule the service again',
+    remedy: 'run "shoal service restart --recreate NAME" to schedule the service again',
   },
   'release-failed': {
     subject: 'stack',

@@ -17,7 +17,7 @@ for (const [line, advice] of [
   ['docker service ls', 'use "shoal service ls"'],
   ['node update --availability drain h1', '"shoal node activate NODE" or "shoal node pause NODE"'],
   ['node update --label-add a=b h1', 'use "shoal node label NODE KEY=VALUE"'],
-  ['service update --force web', 'use "shoal service restart SERVICE"'],
+  ['service update --force web', 'use "shoal service restart --recreate SERVICE"'],
   ['service update --env-add A=b web', 'change the Compose file, and run "shoal deploy"'],
   ['srvice ls', 'unknown command "srvice ls": did you mean "shoal service ls"?'],
   ['service creat', 'unknown command "service creat": did you mean "shoal service create"?'],
