@@ -5,20 +5,28 @@ import { appendFileSync, existsSync, mkdirSync, readFileSync, statSync } from 'n
 import { dirname, join } from 'node:path';
 import type { Host, TestCluster } from '../e2e/support/cluster.ts';
 import { ROW_FILES } from './places.ts';
+import { CONTAINER_FILES } from './project.ts';
 
 type Inspected = Readonly<{ State?: Readonly<{ Status: string; Pid: number }> }>;
 
-/** Returns the path of a container's root directory on this machine, or undefined if the container does not run. */
-export async function rootOf(
+/** `root` is the path of the container's root directory on this machine, and `pid` is valid on the container's host. */
+export type ContainerProcess = Readonly<{ root: string; pid: number }>;
+
+/** Returns undefined if the container does not run. */
+export async function processOf(
   cluster: TestCluster,
   host: Host,
   id: string,
-): Promise<string | undefined> {
+): Promise<ContainerProcess | undefined> {
   const { body } = await cluster.api(host, 'GET', `/containers/${id}/json`);
   const { State } = body as Inspected;
   if (State?.Status !== 'running') return undefined;
-  const init = readFileSync(join(dirname(host.socket), 'init.pid'), 'utf8').trim();
-  return `/proc/${init}/root/proc/${State.Pid}/root`;
+  return { root: `${rootOfHost(host)}/proc/${State.Pid}/root`, pid: State.Pid };
+}
+
+/** Returns the path of a running host's root directory on this machine. */
+export function rootOfHost({ socket }: Host): string {
+  return `/proc/${readFileSync(join(dirname(socket), 'init.pid'), 'utf8').trim()}/root`;
 }
 
 /** Returns the rows in a directory of a container. Throws if the container has exited. */
@@ -27,7 +35,7 @@ export function readRows(root: string, target: string): string[] {
     .filter((path) => existsSync(path))
     .flatMap((path) => readFileSync(path, 'utf8').split('\n').filter(Boolean));
   // The files of a container that has exited would appear to be missing.
-  statSync(join(root, target));
+  statSync(target === CONTAINER_FILES.target ? root : join(root, target));
   return rows;
 }
 
@@ -35,7 +43,8 @@ export function readRows(root: string, target: string): string[] {
 export function appendRow(root: string, target: string, file: string, row: string): boolean {
   const path = join(root, target, file);
   try {
-    if (!existsSync(dirname(path))) mkdirSync(dirname(path));
+    for (const directory of [join(root, target), dirname(path)])
+      if (!existsSync(directory)) mkdirSync(directory);
     appendFileSync(path, `${row}\n`);
     return true;
   } catch (error) {

@@ -2,9 +2,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../shared/errors.ts';
-import { HOST_CHORES, type HostChoreName } from './host-chores.ts';
+import { HOST_CHORES, PLANNED_REBOOT } from './host-chores.ts';
 import { PLACES } from './places.ts';
-import { drawPlan, groupOf, type Round, scheduleOf, type Write } from './plan.ts';
+import { drawPlan, groupOf, type HostRound, type Round, scheduleOf, type Write } from './plan.ts';
 import { Session } from './session.ts';
 import { HEARTBEAT_S, type Testbed } from './testbed.ts';
 
@@ -39,14 +39,20 @@ export class GroupRun {
         await this.#each(async (session) => {
           const round = roundOf(session);
           session.write(round.writes);
-          if (round.chore === undefined) await session.perform(round.own);
+          if (round.chore !== undefined) return;
+          await session.perform(round.own);
+          if (round.next === undefined) return;
+          session.write(round.next.writes);
+          // The first write to a filled bind can replace other replicas.
+          await session.check();
+          await session.restart(round.next.restart);
         });
         continue;
       }
       let isFirst = true;
       for (const host of hostRound.hosts) {
         if (!this.#active().some((session) => session.runsOn(host))) continue;
-        await this.#takeAway(hostRound.chore, host, isFirst, (one) => roundOf(one).writes);
+        await this.#takeAway(hostRound, host, isFirst, (one) => roundOf(one).writes);
         isFirst = false;
       }
     }
@@ -59,12 +65,13 @@ export class GroupRun {
   }
 
   async #takeAway(
-    name: HostChoreName,
+    round: HostRound,
     host: string,
     isFirst: boolean,
     writesOf: (session: Session) => readonly Write[],
   ): Promise<void> {
-    const chore = HOST_CHORES[name];
+    const isPlanned = round.planned.includes(host);
+    const chore = isPlanned ? PLANNED_REBOOT : HOST_CHORES[round.chore];
     const control = this.#testbed.control(host, (text) => {
       for (const session of this.#active()) session.note(text.replace(/^(?=.)/gm, '> '));
     });
@@ -75,14 +82,15 @@ export class GroupRun {
 
     await this.#writeBefore(chore.isAbrupt === true, writesOf);
     const before = new Map(this.sessions.map((session) => [session, session.replicas]));
-    announce(`${name} of ${host}`);
+    announce(`${isPlanned ? 'planned reboot' : round.chore} of ${host}`);
     const [failure] = await Promise.all([
       chore.begin(control).catch(messageOf),
-      isFirst && chore.rebootsCompose && this.#testbed.compose.reboot(),
+      isFirst && chore.reboot && this.#testbed.compose.reboot(),
     ]);
     const count = this.#active().length;
     await this.#each(async (session) => {
-      const away = { host, absence: chore.absence, before: before.get(session) ?? {} };
+      const { absence, reboot } = chore;
+      const away = { host, absence, reboot, before: before.get(session) ?? {} };
       await session.check(away);
       session.write(writesOf(session));
       await session.check(away);
@@ -92,7 +100,8 @@ export class GroupRun {
       await this.#each(() => Promise.reject(new Error(failure)));
 
     announce(`return of ${host}`);
-    await chore.end(control);
+    const endFailure = await chore.end(control).then(() => undefined, messageOf);
+    if (endFailure !== undefined) await this.#each(() => Promise.reject(new Error(endFailure)));
     await this.#each((session) => session.checkRecovered());
   }
 

@@ -1,8 +1,10 @@
 import test from 'ava';
+import { confirmedServices } from './confirmation.ts';
+import { remainingContainerRows } from './container-rows.ts';
 import type { Absence } from './host-chores.ts';
 import { type Alert, copyKey, judge, type Replica, type Situation, type View } from './judge.ts';
 import type { PlaceName } from './places.ts';
-import type { Mount, Project, Service } from './project.ts';
+import { CONTAINER_FILES, type Mount, type Project, type Service } from './project.ts';
 
 const mount = (place: PlaceName, storage = 'files'): Mount => ({
   place,
@@ -31,9 +33,15 @@ const waiting = (number: number): Replica => ({ number, state: 'pending', waitsF
 
 /** Returns the findings, with an exclamation mark after those that are final. */
 function findingsOf(project: Project, compose: View, shoal: View, more: Partial<Situation> = {}) {
-  return judge({ project, compose, shoal, alerts: [], written: new Set(), ...more }).map(
-    ({ text, isFinal }) => (isFinal ? `${text}!` : text),
-  );
+  return judge({
+    project,
+    compose,
+    shoal,
+    alerts: [],
+    written: new Set(),
+    containerRows: [],
+    ...more,
+  }).map(({ text, isFinal }) => (isFinal ? `${text}!` : text));
 }
 
 test('every replica must read the rows of its counterpart in Compose', (t) => {
@@ -152,4 +160,80 @@ test('the only true alert about data is that of a task that waits for an absent 
     'status reports data-left-behind: h1!',
     'status reports copies-separate: h1!',
   ]);
+});
+
+const ROW = { row: 'a', service: 'web', number: 1, host: 'h1' };
+const withFiles = (number: number, host: string, ...rows: string[]): Replica => ({
+  number,
+  state: 'running',
+  running: { host, rows: { [CONTAINER_FILES.target]: rows } },
+});
+const staying = (number: number): Replica => ({ number, state: 'ready', staysOnHost: true });
+const BEFORE = { web: [withFiles(1, 'h1', 'a')] };
+const awayFor = (absence: Absence, reboot?: 'orderly' | 'planned', host = 'h1') => ({
+  away: { host, absence, reboot, before: BEFORE },
+});
+const deleting = (confirmed: string[], scaledDown: string[]) => ({
+  deletions: { confirmed, scaledDown },
+});
+
+// biome-ignore format: a table
+const CONTAINER_LOSSES: readonly [string, Partial<Situation>, Replica, boolean][] = [
+  ['in a crash or a restart', {}, withFiles(1, 'h1'), false],
+  ['in an orderly reboot', awayFor('down', 'orderly'), withFiles(1, 'h2'), false],
+  ['in a planned reboot', awayFor('down', 'planned'), withFiles(1, 'h2'), false],
+  ['in an outage of its host', awayFor('down'), withFiles(1, 'h2'), true],
+  ['in an outage of another host', awayFor('down', undefined, 'h3'), withFiles(1, 'h2'), false],
+  ['in a drain of its host', awayFor('drained'), withFiles(1, 'h2'), true],
+  ['in a drain of another host', awayFor('drained', undefined, 'h3'), withFiles(1, 'h2'), false],
+  ['in a confirmed deployment', deleting(['web'], []), withFiles(1, 'h1'), true],
+  ['in the deployment of another service', deleting(['db'], []), withFiles(1, 'h1'), false],
+  ['if a scale-down removes its replica', deleting([], ['web']), withFiles(2, 'h2'), true],
+  ['if a scale-down keeps its replica', deleting([], ['web']), withFiles(1, 'h1'), false],
+  ['if its replica disappears', {}, withFiles(2, 'h1'), false],
+];
+
+for (const [when, more, replica, isAllowed] of CONTAINER_LOSSES) {
+  test(`a row outside of mounts ${isAllowed ? 'can' : 'must not'} be lost ${when}`, (t) => {
+    const facts = { compose: BEFORE, shoal: { web: [replica] }, containerRows: [ROW], ...more };
+    const findings = findingsOf(projectOf(service('web', 1)), BEFORE, facts.shoal, facts);
+    t.is(findings.length, isAllowed ? 0 : 1);
+    t.deepEqual(remainingContainerRows(facts), isAllowed ? [] : [ROW]);
+  });
+}
+
+test('a task that waits during an outage must keep the rows in its container', (t) => {
+  const facts = { compose: BEFORE, shoal: { web: [waiting(1)] }, containerRows: [ROW] };
+  t.deepEqual(remainingContainerRows({ ...facts, ...awayFor('down') }), [ROW]);
+  t.deepEqual(remainingContainerRows({ ...facts, ...awayFor('drained') }), []);
+});
+
+test('rows in a container let a task wait only for a reboot', (t) => {
+  const before = { web: [withFiles(1, 'h1', 'a'), withFiles(2, 'h1')] };
+  const notAllowed = (reboot?: 'orderly' | 'planned') =>
+    findingsOf(
+      projectOf(service('web', 2)),
+      before,
+      { web: [staying(1), staying(2)] },
+      {
+        containerRows: [ROW],
+        away: { host: 'h1', absence: 'down', reboot, before },
+      },
+    ).map((text) => text.split(' ')[0]);
+  t.deepEqual(notAllowed('planned'), []);
+  t.deepEqual(notAllowed('orderly'), ['web.2']);
+  t.deepEqual(notAllowed(), ['web.1', 'web.2']);
+});
+
+test('a deployment can ask only about rows in containers that Compose replaces', (t) => {
+  const inContainer = (container: string) => ({ web: [{ ...withFiles(1, 'h1'), container }] });
+  const text = `this deletes the files that shop_web has written in ${CONTAINER_FILES.target}`;
+  const plan = [{ code: 'files-deleted', text }];
+  const [before, after] = [inContainer('old'), inContainer('new')];
+  const refusal = { stack: 'shop', plan, containerRows: [ROW], before, after };
+  t.deepEqual(confirmedServices(refusal), ['web']);
+  t.throws(() => confirmedServices({ ...refusal, after: before }), { message: /Compose keeps/ });
+  t.throws(() => confirmedServices({ ...refusal, containerRows: [] }), { message: /no replica/ });
+  const more = [...plan, { code: 'anonymous-volume-dropped', text: 'a volume' }];
+  t.throws(() => confirmedServices({ ...refusal, plan: more }), { message: /a volume/ });
 });

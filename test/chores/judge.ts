@@ -1,6 +1,12 @@
 // Compares what the replicas can read on both platforms. This file imports no product code.
 
-import type { Absence } from './host-chores.ts';
+import {
+  type ContainerRow,
+  type Deletions,
+  lostContainerRows,
+  waitsForFiles,
+} from './container-rows.ts';
+import type { Absence, Reboot } from './host-chores.ts';
 import { PLACES } from './places.ts';
 import type { Mount, Project, Service } from './project.ts';
 
@@ -11,6 +17,8 @@ export type Replica = Readonly<{
   running?: Readonly<{ host: string; rows: Readonly<Record<string, readonly string[]>> }>;
   /** The reason for which the scheduler does not place the replica. */
   waitsFor?: string;
+  /** Set if the replica's only task is on the stopped host. */
+  staysOnHost?: boolean;
   /** The platform's description of the replica's state. */
   state: string;
 }>;
@@ -20,7 +28,7 @@ export type View = Readonly<Record<string, readonly Replica[]>>;
 
 export type Alert = Readonly<{ kind: string; cause: string }>;
 
-export type Away = Readonly<{ host: string; absence: Absence }>;
+export type Away = Readonly<{ host: string; absence: Absence; reboot?: Reboot | undefined }>;
 
 export type Situation = Readonly<{
   project: Project;
@@ -30,6 +38,9 @@ export type Situation = Readonly<{
   alerts: readonly Alert[];
   /** The keys of the copies that have received a write. */
   written: ReadonlySet<string>;
+  /** The rows outside of mounts that Shoal has acknowledged, without those that it has been allowed to lose. */
+  containerRows: readonly ContainerRow[];
+  deletions?: Deletions | undefined;
   /** `before` is the last view of Shoal before the host went away. */
   away?: (Away & Readonly<{ before: View }>) | undefined;
 }>;
@@ -58,20 +69,25 @@ export function judge(situation: Situation): Finding[] {
     if (wrong.length > 0) return wrong;
     return slotsOf(service).flatMap((slot) => judgeReplica(situation, slot));
   });
-  return [...findings, ...falseAlerts(situation)];
+  return [...findings, ...lostContainerRows(situation), ...falseAlerts(situation)];
 }
 
 function judgeReplica(situation: Situation, slot: Slot): Finding[] {
   const { service, index } = slot;
   const expected = situation.compose[service.name]?.[index] as Replica;
   const found = situation.shoal[service.name]?.[index] as Replica;
-  const { number, running, waitsFor, state } = found;
+  const { number, running, waitsFor, staysOnHost, state } = found;
   const name = `${service.name}.${number}`;
   const pending = (text: string) => [{ text, isFinal: false }];
   if (expected.running === undefined)
     return pending(`Compose does not run ${service.name}-${expected.number}: ${expected.state}`);
   if (running === undefined) {
-    const isAllowed = waitsFor !== undefined && mayWait(situation, slot);
+    // A planned reboot keeps the task itself. Otherwise, a task that waits for its volumes has a pending replacement.
+    const isWaiting =
+      waitsFor !== undefined || (staysOnHost && situation.away?.reboot === 'planned');
+    const isAllowed =
+      (isWaiting && mayWait(situation, slot)) ||
+      (staysOnHost && waitsForFiles(situation, service.name, found));
     return isAllowed ? [] : pending(`${name} does not run: ${state}`);
   }
   if (running.host === situation.away?.host && !mayWait(situation, slot))

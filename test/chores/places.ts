@@ -45,6 +45,8 @@ const TABLE = {
   imageVolume: { isShared: false, bindsFrom: 'first-write' },
   databaseVolume: { isShared: false, bindsFrom: 'start' },
   temporaryVolume: { isShared: false, bindsFrom: 'never' },
+  // The container's writable layer. container-rows.ts has the rules for its rows.
+  container: { isShared: false, bindsFrom: 'never' },
 } as const satisfies Record<string, Place>;
 
 export type PlaceName = keyof typeof TABLE;

@@ -3,7 +3,7 @@ import { load } from 'js-yaml';
 import { HOST_CHORES } from './host-chores.ts';
 import { PLACES } from './places.ts';
 import { drawPlan, GROUP_SIZE, groupOf, type Plan, scheduleOf } from './plan.ts';
-import { composeFileOf, mountsOf, type Project, sourcesOf } from './project.ts';
+import { CONTAINER_FILES, composeFileOf, mountsOf, type Project, sourcesOf } from './project.ts';
 import { MAX_REPLICAS } from './project-chores.ts';
 
 const PLANS = Array.from({ length: 200 }, (_, seed) => drawPlan(seed));
@@ -26,7 +26,9 @@ test('a seed always draws the same plan', (t) => {
 
 test('the seeds of a group have the same host chores, and one of them runs the example', (t) => {
   for (const { seed, rounds } of PLANS) {
-    const hostRounds = rounds.map((one) => one.chore && { chore: one.chore, hosts: one.hosts });
+    const hostRounds = rounds.map(
+      (one) => one.chore && { chore: one.chore, hosts: one.hosts, planned: one.planned },
+    );
     t.deepEqual(hostRounds, scheduleOf(groupOf(seed)));
     t.deepEqual(rounds.flatMap(({ chore }) => chore ?? []).sort(), Object.keys(HOST_CHORES).sort());
   }
@@ -47,11 +49,33 @@ test('a write names a writable mount of a replica that exists in its round', (t)
     for (const [index, { writes }] of plan.rounds.entries()) {
       const isPossible = writes.every(({ service, replica, mount }) => {
         const found = versions[index]?.services.find(({ name }) => name === service);
-        return found?.mounts.includes(mount) && replica < found.replicas && !mount.isReadOnly;
+        const hasMount = found?.mounts.includes(mount) || mount === CONTAINER_FILES;
+        return found && hasMount && replica < found.replicas && !mount.isReadOnly;
       });
       t.true(isPossible, `seed ${plan.seed}, round ${index}`);
     }
   }
+});
+
+test('every seed crashes and restarts replicas that exist, and both kinds of reboot occur', (t) => {
+  for (const { seed, rounds } of PLANS) {
+    const kinds = rounds.flatMap((round) => {
+      if (round.chore !== undefined || round.next === undefined) return [];
+      const { restart } = round.next;
+      const countOf = (name: string) =>
+        round.own.project.services.find((one) => one.name === name)?.replicas ?? 0;
+      const exists =
+        restart.kind === 'crash'
+          ? restart.replica < countOf(restart.service)
+          : restart.services.every(countOf);
+      return exists ? restart.kind : [];
+    });
+    t.deepEqual(kinds, ['crash', 'restart', 'crash'], `seed ${seed}`);
+  }
+  const reboots = PLANS.flatMap(({ rounds }) =>
+    rounds.flatMap((one) => (one.chore === 'reboot' ? one.planned.length : [])),
+  );
+  t.deepEqual(distinct(reboots), [0, 1, 2, 3]);
 });
 
 test('a database has one replica, and other services have up to three', (t) => {
@@ -106,4 +130,13 @@ test('the seeds of the README and of CI draw the situations that they were chose
   ]);
   t.deepEqual(summaryOf(9), ['named', 'scale worker=3', 'reboot']);
   t.deepEqual(summaryOf(717), ['named', 'scale web=3', 'reboot']);
+  const hasContainerRows = (seed: number, rounds: number) =>
+    drawPlan(seed)
+      .rounds.slice(0, rounds)
+      .some(({ writes }) => writes.some(({ mount }) => mount === CONTAINER_FILES));
+  // Version 0.7.0 would lose such rows before it shows the fault of the seed.
+  t.false(hasContainerRows(14, 1) || hasContainerRows(30, 2));
+  t.deepEqual(scheduleOf(groupOf(30))[1]?.planned, []);
+  t.true(hasContainerRows(717, 2));
+  t.is(scheduleOf(groupOf(717))[1]?.planned.length, 2);
 });

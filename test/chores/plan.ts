@@ -4,8 +4,15 @@ import { SeededRandom } from '../sim/random.ts';
 import { HOST_CHORES, type HostChoreName } from './host-chores.ts';
 import { APPLICATIONS, DATABASES, type Image } from './images.ts';
 import { PLACES, type PlaceName, ROW_FILES } from './places.ts';
-import { exampleProject, type Mount, type Project, type Service } from './project.ts';
+import {
+  CONTAINER_FILES,
+  exampleProject,
+  type Mount,
+  type Project,
+  type Service,
+} from './project.ts';
 import { drawProjectChore, MAX_REPLICAS, type ProjectChore } from './project-chores.ts';
+import { drawRestart, type Restart } from './restarts.ts';
 
 /** The number of consecutive seeds that have the same host chores, and can therefore share a cluster at the same time. */
 export const GROUP_SIZE = 10;
@@ -27,14 +34,31 @@ const APPLICATION_PLACES: readonly PlaceName[] = [
   'filledBind',
 ];
 
+/** The step that follows the project's chore in a round. It is the same for all seeds, because those of a group wait for each other. */
+const RESTARTS: Readonly<Record<number, Restart['kind']>> = {
+  2: 'crash',
+  4: 'restart',
+  6: 'crash',
+};
+/** Selects the second random stream, which draws restarts, planned reboots and writes outside of mounts. */
+const SECOND_STREAM = 42_000_000;
+
 /** One row that a replica appends to a file. `replica` is the index among the service's replicas, ordered by their numbers. */
 export type Write = Readonly<{ service: string; replica: number; mount: Mount; file: string }>;
 
-export type HostRound = Readonly<{ chore: HostChoreName; hosts: readonly string[] }>;
+/** The hosts in `planned` are rebooted by `shoal cluster reboot`. */
+export type HostRound = Readonly<{
+  chore: HostChoreName;
+  hosts: readonly string[];
+  planned: readonly string[];
+}>;
+
+/** A crash or a restart, with the writes just before it. */
+export type RestartStep = Readonly<{ writes: readonly Write[]; restart: Restart }>;
 
 /** A host chore, or a chore of the project. The writes come just before the chore, and again while a host is away. */
 export type Round = Readonly<{ writes: readonly Write[] }> &
-  (HostRound | Readonly<{ chore?: never; own: ProjectChore }>);
+  (HostRound | Readonly<{ chore?: never; own: ProjectChore; next?: RestartStep }>);
 
 export type Plan = Readonly<{ seed: number; project: Project; rounds: readonly Round[] }>;
 
@@ -47,12 +71,25 @@ export function drawPlan(seed: number): Plan {
   const isExample = seed % GROUP_SIZE === GROUP_SIZE - 1;
   const first = isExample ? exampleProject(stack) : drawProject(random, stack);
   let project = first;
-  const rounds = scheduleOf(groupOf(seed)).map((hostRound): Round => {
-    const writes = drawWrites(random, project);
+  const second = new SeededRandom(seed + SECOND_STREAM);
+  // Files in a container change how a task moves, so some services must have none.
+  const writers = first.services.filter(() => second.chance(0.5)).map(({ name }) => name);
+  const writesOf = (stream: SeededRandom) => [
+    ...drawWrites(stream, project),
+    ...drawContainerWrites(second, project, writers),
+  ];
+  const rounds = scheduleOf(groupOf(seed)).map((hostRound, index): Round => {
+    const writes = writesOf(random);
     if (hostRound !== undefined) return { writes, ...hostRound };
     const own = drawProjectChore(random, project);
     project = own.project;
-    return { writes, own };
+    const kind = RESTARTS[index];
+    if (kind === undefined) return { writes, own };
+    return {
+      writes,
+      own,
+      next: { writes: writesOf(second), restart: drawRestart(second, project, kind) },
+    };
   });
   return { seed, project: first, rounds };
 }
@@ -61,7 +98,11 @@ export function drawPlan(seed: number): Plan {
 export function scheduleOf(group: number): (HostRound | undefined)[] {
   const random = new SeededRandom(~group);
   const chores = random.shuffled(Object.keys(HOST_CHORES) as HostChoreName[]);
-  const rounds = chores.map((chore) => ({ chore, hosts: random.shuffled(['h1', 'h2', 'h3']) }));
+  const second = new SeededRandom(~(group + SECOND_STREAM));
+  const rounds = chores.map((chore) => {
+    const hosts = random.shuffled(['h1', 'h2', 'h3']);
+    return { chore, hosts, planned: hosts.filter(() => chore === 'reboot' && second.chance(0.5)) };
+  });
   return [undefined, ...rounds.flatMap((round) => [round, undefined])];
 }
 
@@ -130,4 +171,18 @@ function drawWrites(random: SeededRandom, { services }: Project): Write[] {
       !PLACES[mount.place].isSharedLate ||
       index === writes.findIndex((other) => other.mount.storage === mount.storage),
   );
+}
+
+function drawContainerWrites(
+  random: SeededRandom,
+  { services }: Project,
+  writers: readonly string[],
+): Write[] {
+  return services
+    .filter(({ name }) => writers.includes(name))
+    .flatMap(({ name: service, replicas }) =>
+      Array.from({ length: replicas }, (_, replica) => ({ service, replica })),
+    )
+    .filter(() => random.chance(0.7))
+    .map((write) => ({ ...write, mount: CONTAINER_FILES, file: random.pick(ROW_FILES) }));
 }

@@ -6,20 +6,26 @@ import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { ComparedHosts } from '../differential/compose/hosts.ts';
 import { filters } from '../differential/support/swarm.ts';
 import type { Host, Output, TaskView, TestCluster } from '../e2e/support/cluster.ts';
-import { readRows, rootOf } from './container-files.ts';
+import { type ContainerProcess, processOf, readRows } from './container-files.ts';
 import type { Alert, Replica } from './judge.ts';
-import type { Project, Service } from './project.ts';
+import { CONTAINER_FILES, type Project, type Service } from './project.ts';
 import type { Command } from './project-chores.ts';
 
-/** `root` is the root directory of a running container on this machine. */
-export type Observed = Replica & Readonly<{ root?: string }>;
+/** `container` is the id of Compose's container. `isStarting` is set until Shoal's task has been ready. */
+export type Observed = Replica &
+  Partial<ContainerProcess> &
+  Readonly<{ container?: string; isStarting?: boolean }>;
 export type Observation = Readonly<Record<string, readonly Observed[]>>;
 
 export type Platform = Readonly<{
   run(project: Project, command: Command): Promise<Output>;
   remove(project: Project): Promise<Output>;
   observe(project: Project): Promise<Observation>;
+  /** Kills the main process of a running replica, without the platform's knowledge. */
+  crash(replica: Observed): Promise<void>;
 }>;
+
+export type PlanFinding = Readonly<{ code: string; text: string }>;
 
 type Listed = Readonly<{ Id: string; Status: string; Labels: Readonly<Record<string, string>> }>;
 
@@ -37,6 +43,7 @@ export class ComposePlatform implements Platform {
   run(project: Project, command: Command): Promise<Output> {
     if (command.kind === 'scale')
       return this.#compose(project, 'scale', '--no-deps', `${command.service}=${command.replicas}`);
+    if (command.kind === 'restart') return this.#compose(project, 'restart', ...command.services);
     // Unlike Shoal, Compose would undo an earlier scale command if the file has no replica count.
     const counts = project.services.map(({ name, replicas }) => `--scale=${name}=${replicas}`);
     return this.#compose(project, 'up', '--detach', ...counts);
@@ -56,9 +63,14 @@ export class ComposePlatform implements Platform {
         .map(async ({ Id, Status, Labels }) => ({
           number: Number(Labels['com.docker.compose.container-number']),
           state: Status,
+          container: Id,
           ...(await lookInto(cluster, this.host, Id, service)),
         })),
     );
+  }
+
+  crash(replica: Observed): Promise<void> {
+    return kill(this.#hosts.docker, [this.host], replica);
   }
 
   async reboot(): Promise<void> {
@@ -102,9 +114,10 @@ export class ShoalPlatform implements Platform {
     return this.#hosts.shoal.hosts.find(({ name }) => name !== this.stopped) as Host;
   }
 
-  /** No command has `--yes` or another flag that overrides a refusal. */
   run({ stack }: Project, command: Command): Promise<Output> {
-    if (command.kind === 'deploy') return this.shoal(['deploy'], stack);
+    if (command.kind === 'deploy')
+      return this.shoal(command.yes ? ['deploy', '--yes'] : ['deploy'], stack);
+    if (command.kind === 'restart') return this.shoal(['restart', ...command.services], stack);
     return this.shoal(['scale', `${command.service}=${command.replicas}`], stack);
   }
 
@@ -133,12 +146,28 @@ export class ShoalPlatform implements Platform {
           if (tasks.length > 1) return { number, state };
           if (Status.State === 'pending' && Status.Err)
             return { number, state, waitsFor: Status.Err };
-          if (Status.State !== 'running' || !host || !id || this.#isStopped(host))
-            return { number, state };
-          return { number, state, ...(await lookInto(cluster, host, id, service)) };
+          if (this.#isStopped(host)) return { number, state, staysOnHost: true };
+          if (Status.State !== 'running' || !host || !id) return { number, state };
+          return {
+            number,
+            state,
+            isStarting: Status.ReadyAt === undefined,
+            ...(await lookInto(cluster, host, id, service)),
+          };
         },
       ),
     );
+  }
+
+  crash(replica: Observed): Promise<void> {
+    return kill(this.#hosts.shoal, this.#hosts.shoal.hosts, replica);
+  }
+
+  /** Returns the findings of the plan for a deployment of the project's files. */
+  async plan({ stack }: Project): Promise<readonly PlanFinding[]> {
+    const { code, stdout, stderr } = await this.shoal(['stack', 'diff', '--format', 'json'], stack);
+    if (code !== 0) throw new Error(`shoal stack diff failed: ${stderr}`);
+    return (JSON.parse(stdout) as { plan: PlanFinding[] }).plan;
   }
 
   /** Returns the problems of a stack that `shoal status` lists. */
@@ -202,11 +231,24 @@ async function lookInto(
   host: Host,
   id: string,
   { mounts }: Service,
-): Promise<Pick<Observed, 'root' | 'running'>> {
-  const root = await rootOf(cluster, host, id);
-  if (root === undefined) return {};
-  const rows = Object.fromEntries(mounts.map(({ target }) => [target, readRows(root, target)]));
-  return { root, running: { host: host.name, rows } };
+): Promise<Pick<Observed, 'root' | 'pid' | 'running'>> {
+  const found = await processOf(cluster, host, id);
+  if (found === undefined) return {};
+  const rows = Object.fromEntries(
+    [...mounts, CONTAINER_FILES].map(({ target }) => [target, readRows(found.root, target)]),
+  );
+  return { ...found, running: { host: host.name, rows } };
+}
+
+async function kill(
+  cluster: TestCluster,
+  hosts: readonly Host[],
+  { running, pid }: Observed,
+): Promise<void> {
+  const host = hosts.find(({ name }) => name === running?.host);
+  if (host === undefined || !pid) throw new Error('the replica to crash does not run');
+  const { code, stderr } = await cluster.exec(host, 'sh', '-c', `kill -9 ${pid}`);
+  if (code !== 0) throw new Error(`cannot kill process ${pid} on ${host.name}: ${stderr}`);
 }
 
 async function get<T>(cluster: TestCluster, host: Host, path: string): Promise<T> {

@@ -6,7 +6,9 @@ import type { Project, Service } from './project.ts';
 export const MAX_REPLICAS = 3;
 
 export type Command =
-  | Readonly<{ kind: 'deploy' }>
+  /** With `yes`, the user confirms the deletion of files. */
+  | Readonly<{ kind: 'deploy'; yes?: true }>
+  | Readonly<{ kind: 'restart'; services: readonly string[] }>
   | Readonly<{ kind: 'scale'; service: string; replicas: number }>;
 
 export type ProjectChore = Readonly<{

@@ -34,6 +34,13 @@ export type Project = Readonly<{
   services: readonly Service[];
 }>;
 
+/** A directory outside of all mounts, which every service has. */
+export const CONTAINER_FILES: Mount = {
+  place: 'container',
+  storage: 'container',
+  target: '/records',
+};
+
 export const mountsOf = ({ services }: Project): Mount[] => services.flatMap((one) => one.mounts);
 
 export function composeFileOf(project: Project): string {

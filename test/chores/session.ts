@@ -2,13 +2,16 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../shared/errors.ts';
+import { confirmedServices } from './confirmation.ts';
 import { appendRow } from './container-files.ts';
+import { type ContainerRow, type Deletions, remainingContainerRows } from './container-rows.ts';
 import { copyKey, type Finding, judge, type Situation } from './judge.ts';
 import { PLACES } from './places.ts';
 import type { Plan, Write } from './plan.ts';
-import type { Observation } from './platforms.ts';
+import type { Observation, Observed } from './platforms.ts';
 import type { Project } from './project.ts';
 import type { Command, ProjectChore } from './project-chores.ts';
+import type { Restart } from './restarts.ts';
 import type { Testbed } from './testbed.ts';
 import { Visitor } from './visitor.ts';
 
@@ -32,6 +35,11 @@ export class Session {
   #project: Project;
   #compose: Observation = {};
   #shoal: Observation = {};
+  #containerRows: ContainerRow[] = [];
+  /** Applies until the first check after a command has passed. */
+  #deletions: Deletions | undefined;
+  /** The root directories of the processes that a crash or a restart must have ended. */
+  readonly #ended = new Set<string>();
 
   constructor(testbed: Testbed, plan: Plan) {
     this.#testbed = testbed;
@@ -55,8 +63,35 @@ export class Session {
   async perform({ text, command, project }: ProjectChore): Promise<void> {
     this.transcript.push(text);
     await this.#testbed.edit(project);
+    const scaledDown = this.#project.services
+      .filter(({ replicas }, index) => replicas > (project.services[index]?.replicas ?? 0))
+      .map(({ name }) => name);
     this.#project = project;
-    await this.#run(command);
+    await this.#run(command, scaledDown);
+  }
+
+  /** Crashes or restarts the replicas of the last check on both platforms. */
+  async restart(restart: Restart): Promise<void> {
+    const { compose, shoal } = this.#testbed;
+    if (restart.kind === 'restart') {
+      const { services } = restart;
+      this.transcript.push(['restart', ...services].join(' '));
+      for (const [name, replicas] of [this.#compose, this.#shoal].flatMap((one) =>
+        Object.entries(one),
+      ))
+        if (services.length === 0 || services.includes(name)) this.#expectEnd(replicas);
+      await this.#run(restart);
+    } else {
+      const { service, replica } = restart;
+      const [reference, own] = [this.#compose, this.#shoal].map(
+        (one) => one[service]?.[replica],
+      ) as [Observed, Observed];
+      this.transcript.push(`crash ${service}.${own.number}`);
+      this.#expectEnd([reference, own]);
+      await Promise.all([compose.crash(reference), shoal.crash(own)]);
+      await this.checkRecovered();
+    }
+    this.#ended.clear();
   }
 
   /** Writes through the replicas of the last check. A row reaches Compose only after Shoal has acknowledged it. */
@@ -67,14 +102,19 @@ export class Session {
         const root = observation[service]?.[replica]?.root;
         return root !== undefined && appendRow(root, mount.target, file, row);
       };
+      const own = this.#shoal[service]?.[replica];
+      const isInContainer = mount.place === 'container';
+      // Shoal regards the files of a task that has not been ready yet as the output of its start.
+      if (own?.running === undefined || (isInContainer && own.isStarting)) continue;
       if (!append(this.#shoal)) continue;
+      const { number, running } = own;
+      if (isInContainer) this.#containerRows.push({ row, service, number, host: running.host });
       append(this.#compose);
       this.writes++;
       const key = copyKey(mount, replica);
       if (PLACES[mount.place].bindsFrom === 'first-write' && !this.#written.has(key))
         this.lastBindingWriteMs = performance.now();
       this.#written.add(key);
-      const { number } = this.#shoal[service]?.[replica] ?? {};
       this.note(`${service}.${number} writes ${row} to ${mount.target}/${file}`);
     }
   }
@@ -96,6 +136,8 @@ export class Session {
       this.#notePlacement();
       const texts = new Set([...final, ...findings.map(({ text }) => text)]);
       if (texts.size > 0) throw new Error([...texts].join('\n'));
+      this.#containerRows = remainingContainerRows(this.#facts(away));
+      this.#deletions = undefined;
       return;
     }
   }
@@ -128,16 +170,55 @@ export class Session {
     this.transcript.push(...lines.map((line) => `    ${line}`));
   }
 
-  async #run(command: Command): Promise<void> {
-    const { compose, shoal } = this.#testbed;
+  async #run(command: Command, scaledDown: readonly string[] = []): Promise<void> {
     const [reference, own] = await Promise.all([
-      compose.run(this.#project, command),
-      shoal.run(this.#project, command),
+      this.#testbed.compose.run(this.#project, command),
+      this.#runOnShoal(command),
     ]);
-    this.note((own.stdout + own.stderr).replace(/^(?=.)/gm, '> '));
     if (reference.code !== 0) throw new Error(`Compose failed: ${reference.stderr}`);
-    if (own.code !== 0) throw new Error(`shoal ${command.kind} failed, but Compose succeeded`);
+    const asks = own.code !== 0 && command.kind === 'deploy' && own.stderr.includes('add --yes');
+    if (own.code !== 0 && !asks)
+      throw new Error(`shoal ${command.kind} failed, but Compose succeeded`);
+    this.#deletions = { confirmed: asks ? await this.#confirmDeployment() : [], scaledDown };
     await this.checkRecovered();
+  }
+
+  async #runOnShoal(command: Command) {
+    const output = await this.#testbed.shoal.run(this.#project, command);
+    this.note((output.stdout + output.stderr).replace(/^(?=.)/gm, '> '));
+    return output;
+  }
+
+  /** Repeats a refused deployment with `--yes`, and returns the services whose files that deletes. */
+  async #confirmDeployment(): Promise<string[]> {
+    const { compose, shoal } = this.#testbed;
+    const project = this.#project;
+    const [plan, after] = await Promise.all([shoal.plan(project), compose.observe(project)]);
+    const confirmed = confirmedServices({
+      stack: project.stack,
+      plan,
+      containerRows: this.#containerRows,
+      before: this.#compose,
+      after,
+    });
+    this.transcript.push('deploy again with --yes');
+    const { code } = await this.#runOnShoal({ kind: 'deploy', yes: true });
+    if (code !== 0) throw new Error('shoal deploy --yes failed, but Compose succeeded');
+    return confirmed;
+  }
+
+  #expectEnd(replicas: readonly Observed[]): void {
+    for (const { root } of replicas) if (root !== undefined) this.#ended.add(root);
+  }
+
+  #facts(away: Situation['away']) {
+    return {
+      compose: this.#compose,
+      shoal: this.#shoal,
+      containerRows: this.#containerRows,
+      deletions: this.#deletions,
+      away,
+    };
   }
 
   async #judge(away: Situation['away']): Promise<Finding[]> {
@@ -149,7 +230,14 @@ export class Session {
     ]);
     this.#compose = compose;
     this.#shoal = shoal;
-    return judge({ project, compose, shoal, alerts, written: this.#written, away });
+    const unrestarted = [compose, shoal]
+      .flatMap((one) => Object.entries(one))
+      .filter(([, replicas]) => replicas.some(({ root = '' }) => this.#ended.has(root)))
+      .map(([service]) => ({ text: `${service} still has an old process`, isFinal: false }));
+    return [
+      ...unrestarted,
+      ...judge({ ...this.#facts(away), project, alerts, written: this.#written }),
+    ];
   }
 
   #notePlacement(): void {

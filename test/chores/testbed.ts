@@ -1,12 +1,14 @@
 // The hosts of both platforms, with the images and the files of the projects.
 
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { ComparedHosts } from '../differential/compose/hosts.ts';
 import { BOUNDS, type Host, type TestCluster, until } from '../e2e/support/cluster.ts';
 import { copyProject, loadDjangoImages, setTitle } from '../examples/django/project.ts';
+import { rootOfHost } from './container-files.ts';
 import type { HostControl } from './host-chores.ts';
 import { DISK } from './places.ts';
 import { ComposePlatform, ShoalPlatform } from './platforms.ts';
@@ -15,6 +17,8 @@ import { standInArchive } from './stand-ins.ts';
 
 /** With the default of 1 s, a busy machine can make a node miss its heartbeats. */
 export const HEARTBEAT_S = 3;
+
+const POLL_MS = 100;
 
 const run = promisify(execFile);
 
@@ -36,7 +40,7 @@ export class Testbed {
 
   constructor(options: TestbedOptions) {
     this.options = options;
-    this.#hosts = new ComparedHosts(options.name, options.checkout, DISK);
+    this.#hosts = new ComparedHosts(options.name, options.checkout, DISK, true);
     this.shoal = new ShoalPlatform(this.#hosts, options.checkout, options.timeoutS);
   }
 
@@ -102,9 +106,19 @@ export class Testbed {
   control(name: string, log: (text: string) => void): HostControl {
     const cluster = this.#hosts.shoal;
     const { shoal } = this;
+    const host = cluster.hosts.find((one) => one.name === name) as Host;
+    // The fake systemctl creates this file for a reboot, and reports a shutdown while it exists.
+    const marker = () => join(rootOfHost(host), 'run/fake-system/rebooting');
+    const runCommand = async (...args: string[]) => {
+      const { code, stdout, stderr } = await shoal.shoal(args);
+      log(stdout + stderr);
+      if (code !== 0) throw new Error(`shoal ${args.join(' ')} failed`);
+    };
+    let plannedReboot: Promise<void> | undefined;
     return {
       async stop(how) {
         shoal.stopped = name;
+        if (how === 'stop') writeFileSync(marker(), '');
         await cluster.local(how, '--host', name);
         await until(`${name} to be down`, async () =>
           (await cluster.nodes(shoal.manager)).some(
@@ -112,17 +126,37 @@ export class Testbed {
           ),
         );
       },
+      async planReboot() {
+        shoal.stopped = name;
+        // Compose's reboot also stops all replicas of a service at once.
+        const command = runCommand(
+          'cluster',
+          'reboot',
+          name,
+          '--lb-delay',
+          '0s',
+          '--allow-downtime',
+        );
+        const ended = command.then(
+          () => true,
+          () => true,
+        );
+        while (!existsSync(marker())) {
+          if (!(await Promise.race([ended, sleep(POLL_MS, false)]))) continue;
+          shoal.stopped = undefined;
+          await command;
+          throw new Error(`shoal cluster reboot has skipped ${name}`);
+        }
+        plannedReboot = command;
+        await cluster.local('stop', '--host', name);
+      },
       async start() {
         await cluster.local('start', '--host', name);
+        await plannedReboot;
         await cluster.ready(shoal.manager, cluster.hosts.length);
         shoal.stopped = undefined;
       },
-      async node(command, ...flags) {
-        const args = ['node', command, name, ...flags];
-        const { code, stdout, stderr } = await shoal.shoal(args);
-        log(stdout + stderr);
-        if (code !== 0) throw new Error(`shoal ${args.join(' ')} failed`);
-      },
+      node: (command, ...flags) => runCommand('node', command, name, ...flags),
     };
   }
 

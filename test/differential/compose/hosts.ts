@@ -23,13 +23,14 @@ export class ComparedHosts {
 
   /**
    * `name` is the prefix of the two clusters' names, and has up to seven characters. Shoal's hosts run the code in
-   * `checkout`. Each host mounts a directory of its own at `disk`, whose content survives a restart.
+   * `checkout`. Each host mounts a directory of its own at `disk`, whose content survives a restart. With `hasSystemd`,
+   * Shoal's hosts have a fake systemctl.
    */
-  constructor(name: string, checkout: string, disk = '') {
+  constructor(name: string, checkout: string, disk = '', hasSystemd = false) {
     const env = { ENGINE_CHECKOUT: checkout, ENGINE_PROJECTS: this.projects, ENGINE_DISK: disk };
     const reference = { ENGINE_DOCKERD: DOCKERD, ENGINE_PROJECTS_SOURCE: this.reference };
     this.docker = new TestCluster(`${name}0`, { ...env, ...reference });
-    this.shoal = new TestCluster(`${name}1`, env);
+    this.shoal = new TestCluster(`${name}1`, { ...env, ENGINE_SYSTEMD: hasSystemd ? '1' : '' });
     chmodSync(this.work, 0o755);
     const HOME = join(this.projects, '.home');
     mkdirSync(HOME, { recursive: true });
