@@ -13,8 +13,9 @@ import { isMeasured, start, systemsOf } from './systems.ts';
 import { isDiscarded, type Round, type Turn, tableOf } from './table.ts';
 
 const USAGE = `usage: npm run bench:compare -- [swarm] [COMMIT...] [--clusters 3] [--rounds N] [--no-mesh] [--only ${Object.keys(SCENARIOS).join(',')}]`;
-/** `churn` takes several minutes, so it runs only on request. */
-const DEFAULT_SCENARIOS = Object.keys(SCENARIOS).filter((name) => name !== 'churn');
+/** These scenarios take several minutes, so they run only on request. */
+const ON_REQUEST = ['churn', 'crash', 'crash-loop'];
+const DEFAULT_SCENARIOS = Object.keys(SCENARIOS).filter((name) => !ON_REQUEST.includes(name));
 
 function readArguments() {
   const { values, positionals } = parseArgs({

@@ -1,5 +1,6 @@
 import { api } from './api.ts';
 import { cli } from './cli.ts';
+import { crash, crashLoop } from './crashes.ts';
 import { dataPath } from './data-path.ts';
 import { deploy, unchangedDeploy } from './deploy.ts';
 import { election, equalHeartbeats, failover } from './failures.ts';
@@ -31,6 +32,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   cli,
   'volume-move': volumeMove,
   'data-path': dataPath,
+  crash,
+  'crash-loop': crashLoop,
   failover,
   heartbeat: equalHeartbeats,
   election,

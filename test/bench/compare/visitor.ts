@@ -24,17 +24,22 @@ export class Visitor {
     const startMs = performance.now();
     const { firstSeenMs } = this.#seen;
     while (!this.#isStopped) {
-      const page = await new Promise<string | undefined>((resolve) => {
-        get(url, { headers: { host }, agent: false }, (response) =>
-          text(response).then(
-            (body) => resolve(response.statusCode === 200 ? body : undefined),
-            () => resolve(undefined),
-          ),
-        ).on('error', () => resolve(undefined));
-      });
+      const page = await pageOf(url, host);
       if (page === undefined) this.#seen.failures += 1;
       else if (!firstSeenMs.has(page)) firstSeenMs.set(page, performance.now() - startMs);
       await sleep(PAUSE_MS);
     }
   }
+}
+
+/** Returns the body of a response with status 200, or else undefined. */
+export function pageOf(url: string, host: string): Promise<string | undefined> {
+  return new Promise<string | undefined>((resolve) => {
+    get(url, { headers: { host }, agent: false }, (response) =>
+      text(response).then(
+        (body) => resolve(response.statusCode === 200 ? body : undefined),
+        () => resolve(undefined),
+      ),
+    ).on('error', () => resolve(undefined));
+  });
 }
