@@ -61,6 +61,9 @@ export function statusText(status: Status | ProjectView, nowMs: number, showsAll
     ),
     projectText(status, limits),
     hostText(status, limits),
+    asLines(
+      status.Host?.Warnings.map((text) => styled('warning', printable(`Warning: ${text}`))) ?? [],
+    ),
     releaseText(status, limits),
     section(status.Git ?? [], limits, 'stack', (shown) =>
       asLines(

@@ -52,7 +52,12 @@ export type Status = Readonly<{
   /** Without a quorum, when the manager last had contact with a leader. */
   KnownAt?: string;
   /** Without a quorum, the host that has responded, and the tasks that it observes. */
-  Host?: Readonly<{ ID: string; Hostname: string; Tasks: readonly LocalTaskJson[] }>;
+  Host?: Readonly<{
+    ID: string;
+    Hostname: string;
+    Warnings: readonly string[];
+    Tasks: readonly LocalTaskJson[];
+  }>;
   Nodes: readonly NodeStatus[];
   Stacks: readonly WorkloadStatus[] | null;
   /** The services that belong to no stack. */
@@ -137,6 +142,7 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
       Host: {
         ID: local.Node.ID,
         Hostname: local.Node.Hostname,
+        Warnings: local.Warnings,
         Tasks: local.Tasks.toSorted(byName),
       },
     }),

@@ -10881,6 +10881,11 @@ components:
               - ID
               - Hostname
               - Address
+        Warnings:
+          description: The host's warnings, such as routes that wait for a leader. Empty for a caller with a scope, because they can name any service.
+          type: array
+          items:
+            type: string
         Tasks:
           description: The host's tasks that the caller is allowed to read, without those that have ended as intended.
           type: array
@@ -10890,6 +10895,7 @@ components:
         - Now
         - Node
         - Peers
+        - Warnings
         - Tasks
     Finding:
       description: One finding in the response of `GET /doctor`.

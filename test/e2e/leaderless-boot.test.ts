@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { type Host, IMAGE, STATE, TestCluster, until } from './support/cluster.ts';
 
+const SHOAL = join(import.meta.dirname, '../../deploy/shoal');
 const SECRET = 'never-on-a-disk';
 /** The password of `ann` is `secret`. */
 const HASH = '$1$shoal$L17zjLu9c4mcCP6.w/IBu.';
@@ -92,6 +93,13 @@ test('a manager and a worker serve again after a reboot without a quorum', async
   t.is(await get(worker, 'http://plain.test:8082/page'), '000', 'a task without its secret');
   t.is(await get(worker, site, login), '000', 'a route without its certificate');
   t.regex(await get(worker, 'http://site.test/page', login), /\b308$/);
+  const readiness = (host: Host) => cluster.api(host, 'GET', '/readyz');
+  t.like(await readiness(manager), { status: 200 });
+  t.regex((await readiness(worker)).text, /routes of this node wait for a leader/);
+  const status = await cluster.exec(worker, SHOAL, '--host', `unix://${worker.socket}`, 'status');
+  t.is(status.code, 5);
+  t.regex(status.stdout, /^app_keyed\.1 +waiting .*secret.*\napp_plain\.1 +running /m);
+  t.regex(status.stdout, /^h1 +unknown +unknown .*^Warning: routes of app_site wait/ms);
   for (const host of [manager, worker]) {
     const saved = readFileSync(join(STATE, cluster.name, host.name, 'state/tasks/assignments.bin'));
     t.true(saved.includes('plain.test'));

@@ -15,7 +15,7 @@ const ATTRIBUTION_MS = 35_000;
 
 export type ServingFacts = Readonly<{
   nodeId: string;
-  tasks: Pick<TaskManager, 'hasRoutes'> &
+  tasks: Pick<TaskManager, 'hasRoutes' | 'hasWaitingRoutes'> &
     Readonly<{ reach: Pick<TaskManager['reach'], 'cutOffNodes' | 'isListed'> }>;
   proxy: Pick<ProxyController, 'isMissing' | 'problem'>;
   paths: Pick<PathProber, 'isIsolated' | 'brokenFor'>;
@@ -28,6 +28,8 @@ export type Backend = Readonly<{ address: string; port: number }>;
 export function servingProblem({ nodeId, tasks, proxy, paths }: ServingFacts): string | undefined {
   if (proxy.isMissing && tasks.hasRoutes())
     return proxy.problem ?? 'the HTTP proxy of this node has no routes yet';
+  if (tasks.hasWaitingRoutes)
+    return 'routes of this node wait for a leader, which has their certificates and credentials';
   const cutOff = tasks.reach.cutOffNodes();
   if (cutOff.size === 0) return undefined;
   if (tasks.reach.isListed(nodeId) || paths.isIsolated)

@@ -48,7 +48,7 @@ import {
 import { ProgressDelay } from './progress-delay.ts';
 import { Revocations } from './revocations.ts';
 import { type RunnerDeps, TaskRunner } from './runner.ts';
-import { completions, type OwnItems, savedRoutesProblem } from './saved-items.ts';
+import { completions, type OwnItems, savedRoutesProblem, waitingServices } from './saved-items.ts';
 import type { StartedTask } from './shared-network.ts';
 import { UnreachableEndpoints } from './unreachable-endpoints.ts';
 
@@ -115,6 +115,7 @@ export class TaskManager {
   /** Whether the proxy follows the set. Until then, a proxy that an earlier shoald started stays unchanged. */
   #configuresProxy = false;
   #routesProblem: string | undefined;
+  #hasWaitingRoutes = false;
   /**
    * The network attachment tasks of standalone containers. They have no `TaskRunner`, because the code that creates a
    * standalone container manages its attachments.
@@ -219,6 +220,11 @@ export class TaskManager {
   /** Why the proxy cannot serve all of its routes without a leader. */
   get routesProblem(): string | undefined {
     return this.#routesProblem;
+  }
+
+  /** Whether a route lacks a certificate or a credential that other nodes can have. An expired certificate affects all nodes. */
+  get hasWaitingRoutes(): boolean {
+    return this.#routesProblem !== undefined && this.#hasWaitingRoutes;
   }
 
   /** Writes the changes of the assignments that are not saved yet. Call it after the session has closed. */
@@ -380,6 +386,7 @@ export class TaskManager {
     this.#configuresProxy = true;
     this.#updateProxy({ ...this.#localMessage([]), complete: true });
     this.#routesProblem = savedRoutesProblem(this.#set.items(), own?.summary);
+    this.#hasWaitingRoutes = waitingServices(this.#set.items(), own?.summary).size > 0;
     if (this.#routesProblem !== undefined) log.warn(this.#routesProblem);
   }
 

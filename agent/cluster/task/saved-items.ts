@@ -87,11 +87,11 @@ export function completions(saved: SavedItems, { summary, changes }: OwnItems): 
   return [...changes.filter(isAdded), ...routes];
 }
 
-/** Returns why the proxy cannot serve all routes from these items, or undefined if it can. */
-export function savedRoutesProblem(
+/** Returns the names of the services with a route that needs an unsaved certificate or credential. */
+export function waitingServices(
   items: Iterable<AssignmentChange>,
   own: OwnItemsSummary | undefined,
-): string | undefined {
+): Set<string> {
   const waiting = new Set<string>();
   for (const { item } of items) {
     if (item?.item?.$case !== 'routes') continue;
@@ -99,6 +99,15 @@ export function savedRoutesProblem(
     const needsKey = routes.some(({ redirect, hosts }) => redirect && hosts.length > 0);
     if (withheld !== undefined || (needsKey && own === undefined)) waiting.add(serviceName);
   }
+  return waiting;
+}
+
+/** Returns why the proxy cannot serve all routes from these items, or undefined if it can. */
+export function savedRoutesProblem(
+  items: Iterable<AssignmentChange>,
+  own: OwnItemsSummary | undefined,
+): string | undefined {
+  const waiting = waitingServices(items, own);
   if (waiting.size > 0)
     return `routes of ${listOf([...waiting])} wait for a leader, because this node does not save certificates, password hashes and header values`;
   if (own === undefined || own.expiredHosts.length === 0) return undefined;

@@ -16,6 +16,8 @@ export type LocalTasksJson = Readonly<{
   DisconnectedAt?: Timestamp;
   /** The other nodes that the host's networks had at its last contact with a manager. Their state is unknown. */
   Peers: readonly Readonly<{ ID: string; Hostname: string; Address: string }>[];
+  /** The host's warnings, such as routes that wait for a leader. Empty for a caller with a scope, because they can name any service. */
+  Warnings: readonly string[];
   /** The host's tasks that the caller is allowed to read, without those that have ended as intended. */
   Tasks: readonly LocalTaskJson[];
 }>;

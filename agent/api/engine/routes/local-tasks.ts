@@ -17,7 +17,7 @@ export function localTaskRoutes(deps: Deps): Route[] {
 
 async function list(deps: Deps, call: Call): Promise<Reply> {
   const { membership, clock, host } = deps;
-  const { localState, error, nodeId, nodeAddress, isManager, description } =
+  const { localState, error, nodeId, nodeAddress, isManager, description, warnings } =
     membership.localStatus();
   if (localState === 'locked') throw new HttpError(503, LOCKED);
   const observer = membership.observer();
@@ -40,6 +40,7 @@ async function list(deps: Deps, call: Call): Promise<Reply> {
     Peers: (ingress ? membership.networkPeers(ingress.id) : [])
       .filter((peer) => peer.nodeId !== nodeId)
       .map((peer) => ({ ID: peer.nodeId, Hostname: peer.hostname, Address: peer.dataPathAddress })),
+    Warnings: call.caller.scope.length === 0 ? warnings : [],
     Tasks: observer.tasks().filter(isReadable).map(localTaskJson),
   } satisfies LocalTasksJson);
 }

@@ -8,6 +8,7 @@ type Facts = {
   broken?: string;
   isIsolated?: true;
   hasRoutes?: true;
+  hasWaitingRoutes?: true;
   noProxy?: string;
 };
 
@@ -16,6 +17,7 @@ const CASES: [string, Facts, RegExp | undefined][] = [
   ['that reaches everything', { hasRoutes: true }, undefined],
   ['whose proxy cannot start', { hasRoutes: true, noProxy: 'port 80 is in use' }, /port 80/],
   ['that has not received its routes', { hasRoutes: true, noProxy: '' }, /no routes yet/],
+  ['that has rebooted without its certificates', { hasRoutes: true, hasWaitingRoutes: true }, /wait for a leader/],
   ['without a manager in a cluster without routes', { noProxy: '' }, undefined],
   ['with a broken path to a replica', { broken: 'b' }, undefined],
   ['that is isolated, but has a task of each service', { isIsolated: true, listed: 'a' }, undefined],
@@ -38,6 +40,7 @@ for (const [what, facts, expected] of CASES) {
       nodeId: 'a',
       tasks: {
         hasRoutes: () => facts.hasRoutes ?? false,
+        hasWaitingRoutes: facts.hasWaitingRoutes ?? false,
         reach: { cutOffNodes: () => new Set(cutOff), isListed: (id) => listed.includes(id) },
       },
       proxy: { isMissing: noProxy !== undefined, problem: noProxy || undefined },
