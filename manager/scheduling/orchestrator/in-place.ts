@@ -1,7 +1,11 @@
 // The leader's part for tasks that their node restarts in the same container. The node applies the restart policy. The
 // leader requests restarts, and moves a task that keeps failing.
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isBetweenRuns, restartsOf } from '../../../shared/model/service/restart-policy.ts';
+import {
+  awaitsRestart,
+  isBetweenRuns,
+  restartsOf,
+} from '../../../shared/model/service/restart-policy.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { isDrained } from '../../model/nodes/node-state.ts';
@@ -24,13 +28,18 @@ const FAILURE_MOVES = { maxCount: 2, periodMs: 3_600_000 };
 /** How long a task with files outside its mounts waits for a node that has announced its shutdown. */
 const SHUTDOWN_WAIT_MS = 5 * 60_000;
 
-/** Sets `restarts_in_place` in the current tasks. Neither a label of the service nor an upgrade replaces them. */
+/**
+ * Sets `restarts_in_place` in the current tasks. Neither a label of the service nor an upgrade replaces them. A task keeps
+ * the field while it has an open restart request, which its node would otherwise ignore.
+ */
 export function recordRestartMode(draft: ServiceDraft, service: Service, view: ReadView): void {
   const restartsInPlace = restartsOnNode(view, service) || undefined;
   for (const slot of draft.slots.values())
-    for (const entry of slot.wanted)
-      if (entry.task.restartsInPlace !== restartsInPlace)
-        entry.task = { ...entry.task, restartsInPlace };
+    for (const entry of slot.wanted) {
+      const { task } = entry;
+      if (task.restartsInPlace !== restartsInPlace && !awaitsRestart(task) && !isRestartHeld(task))
+        entry.task = { ...task, restartsInPlace };
+    }
 }
 
 /** Reports whether `restart` applies to a task that only lacks the forced update of a restart or of its rollback. */
@@ -41,7 +50,8 @@ export function isRestartable(service: Service, task: Task, context: ServiceCont
     (spec?.task?.forceUpdate ?? 0) < (task.spec?.forceUpdate ?? 0);
   const node = nodeOf(context, task);
   if (specVersion !== restartSpecVersion && !isRolledBack) return false;
-  if (!acceptsRestartRequest(task, node)) return false;
+  if (!restartsOnNode(context.cluster.view, service) || !acceptsRestartRequest(task, node))
+    return false;
   return !context.dirty.isDirty(withVersionOf(service, task, task.specVersion), node);
 }
 

@@ -180,6 +180,18 @@ test('the rollback of a failed restart keeps the container too', async (t) => {
   t.deepEqual([cluster.service(id).updateStatus?.state, ids()], ['rollback_completed', before]);
 });
 
+test('a requested restart ends although the service loses the Compose life cycle', async (t) => {
+  const { cluster, id, first, restart, endRun } = await start(t);
+  await restart();
+  await cluster.run(100);
+  await cluster.update(id, (spec) => ({ ...spec, labels: {} }));
+  await cluster.run(100);
+  t.like(first(), { restartsInPlace: true, restartRequest: { restarts: 1 } });
+  await endRun(first(), SHUTDOWN);
+  await cluster.run(1_000);
+  t.like(first(), { restartsInPlace: undefined, status: { restarts: 1, healthy: true } });
+});
+
 test('a restart replaces the task of a node that would ignore the request', async (t) => {
   const { cluster, first, restart, followRequests } = await start(t);
   const { id, nodeId } = first();
