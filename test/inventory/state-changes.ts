@@ -80,7 +80,13 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
       rollout abort, secret rotate, config rotate`),
     routes: list('POST /services/{id}/update'),
     gates: ['start', 'stop', 'home', 'recovery'],
-    searched: ['docker stack deploy', 'service rollback', 'restart'],
+    searched: [
+      'docker stack deploy',
+      'service rollback',
+      'restart',
+      'restart --recreate',
+      'run a job',
+    ],
   },
   'scale a service': {
     commands: list('scale, service scale'),
@@ -210,7 +216,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     gates: ['start'],
     reason:
       "The gate covers the replacement of a killed task. As in Docker, a standalone container can mount a service's volume.",
-    searched: ['docker kill'],
+    searched: ['docker kill', 'docker kill of one container'],
   },
 };
 

@@ -1,6 +1,7 @@
 // The production code under test, in one module, so that a planted bug can load an edited copy of it.
 
 export { MaintenanceFollower } from '../../../agent/cluster/maintenance/follower.ts';
+export { admitAfterBoot } from '../../../agent/cluster/task/boot-admission.ts';
 export { formerWriters } from '../../../agent/cluster/task/predecessors.ts';
 export { TaskRuns } from '../../../agent/cluster/task/task-runs.ts';
 export { UsageMonitor } from '../../../agent/cluster/volumes/replicated/usage-monitor.ts';

@@ -1,11 +1,12 @@
 // The commands of the search for lost data. `test/inventory/state-changes.ts` says which of them each command of Shoal is.
-import { NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { POOL_HOST_LABEL } from '../../../../shared/labels/names.ts';
+import { NodeAvailability, type Task } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { LIFECYCLE_LABEL, POOL_HOST_LABEL } from '../../../../shared/labels/names.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { STACK } from '../client.ts';
 import { isDrained } from '../oracle/facts.ts';
-import { restarted } from '../specs.ts';
+import { restarted, serviceSpec } from '../specs.ts';
+import type { World } from '../world/world.ts';
 import {
   CHOICES,
   IMAGE_VOLUME,
@@ -18,6 +19,7 @@ import type { Session } from './session.ts';
 
 type Command = (session: Session) => Promise<unknown> | undefined;
 
+const JOB = 'report';
 const { ACTIVE, PAUSE } = NodeAvailability;
 const unchanged = <T>(spec: T) => spec;
 
@@ -25,7 +27,7 @@ const anyService = (it: Session) =>
   it.notesOr(it.world.random.chance(0.8) ? it.database() : it.web);
 const anyNode = ({ world }: Session) => world.random.pick(world.members).id;
 /** Prefers a node with a task, because operations on the others meet no data. */
-const dataNode = (it: Session) =>
+export const dataNode = (it: Session) =>
   (it.world.random.chance(0.7) &&
     it.nodesOf(it.notesOr(it.world.random.chance(0.5) ? it.web : it.database()))[0]) ||
   anyNode(it);
@@ -76,6 +78,17 @@ function scaleWeb(it: Session): Promise<void> {
   return it.change(it.web, (spec) => withReplicas(spec, replicas));
 }
 
+/** Kills a task's process at each of its next starts, as long as it has the same container. */
+function crash(world: World, task: Task, times: number, deadlineMs = world.nowMs + 20_000): void {
+  const { tasks } = world.host(task.nodeId);
+  const isRunning = tasks.running.some(({ id }) => id === task.id);
+  if (isRunning) world.journal.count('crashes');
+  tasks.kill(({ id }) => id === task.id);
+  const left = times - Number(isRunning);
+  if (left > 0 && world.nowMs < deadlineMs)
+    world.clock.after(world.random.between(200, 1_200), () => crash(world, task, left, deadlineMs));
+}
+
 export const COMMANDS = {
   deploy: (it) =>
     it.deployFile({ version: it.project.version + 1, isBroken: it.world.random.chance(0.3) }),
@@ -110,7 +123,14 @@ export const COMMANDS = {
   'stack cancel': (it) => it.callReleases((api) => api.cancel({ stack: STACK })),
   'docker stack deploy': (it) => it.deployByDocker(it.world.random.pick(it.deployed)),
   'service rollback': (it) => it.change(anyService(it), unchanged, { rollback: true }),
-  restart: (it) => it.change(anyService(it), restarted),
+  restart: (it) => it.restart(anyService(it)),
+  'restart --recreate': (it) => it.change(anyService(it), restarted),
+  'run a job'(it) {
+    if (it.service(JOB)) return it.change(JOB, restarted);
+    const restart = { condition: it.world.random.pick(['none', 'on-failure']) };
+    const labels = { [LIFECYCLE_LABEL]: 'compose' };
+    return it.add(serviceSpec(JOB, 'job:1', { labels, task: { restart } }));
+  },
   'scale to 0': (it) => it.change(it.database(), (spec) => withReplicas(spec, 0)),
   'scale to 1': (it) => it.change(it.database(), (spec) => withReplicas(spec, 1)),
   async 'scale to 2 and back'(it) {
@@ -265,6 +285,12 @@ export const COMMANDS = {
   async 'docker kill'(it) {
     const name = anyService(it);
     for (const { tasks } of it.world.hosts) tasks.kill(({ serviceName }) => serviceName === name);
+  },
+  /** The same process crashes again and again, in the background. */
+  async 'docker kill of one container'({ world }) {
+    const { random, members } = world;
+    const running = members.flatMap(({ tasks }) => tasks.running);
+    if (running.length > 0) crash(world, random.pick(running), random.pick([1, 2, 4, 7]));
   },
 } satisfies Record<string, Command>;
 

@@ -75,6 +75,12 @@ export type Project = Readonly<{
   isReplicated: boolean;
   isGrouped: boolean;
   hasProxy: boolean;
+  /** Whether the web server has a `pre_start` step. */
+  hasStep: boolean;
+  /** Whether the services have the default restart delay, which grows, instead of a short one. */
+  hasBackoff: boolean;
+  /** Whether the programs write data outside their mounts. */
+  hasFiles: boolean;
   /** The number of replicas of the service with `NOTES_IMAGE`. With 0, the file does not have it. */
   notes: number;
   web: Web;
@@ -101,6 +107,8 @@ const PROXY_SOURCES = {
 };
 
 export const isScratch = (name: string): boolean => name.includes('scratch');
+export const holdsData = (name: string): boolean =>
+  !isScratch(name) && !name.startsWith(FILE_SERVER) && !name.endsWith('.sock');
 
 export function drawProject(random: SeededRandom): Project {
   const isOfDocker = random.chance(0.25);
@@ -118,6 +126,9 @@ export function drawProject(random: SeededRandom): Project {
     isReplicated: false,
     isGrouped: false,
     hasProxy: random.chance(0.25),
+    hasStep: !isOfDocker && random.chance(0.2),
+    hasBackoff: random.chance(0.4),
+    hasFiles: random.chance(0.25),
     notes: random.chance(isOfDocker ? 0.6 : 0.1) ? random.between(1, 2) : 0,
     web: {
       key: 'web',
@@ -153,7 +164,11 @@ export function specsOf(project: Project, stack: string, byDocker = false): Serv
     serviceSpec(`${stack}_${name}`, image, {
       ...options,
       labels: { ...owner, ...marks, ...options.labels },
-      task: { ...options.task, container: { mounts: Object.entries(data).map(mountOf) } },
+      task: {
+        ...(project.hasBackoff && { restart: { condition: 'any' } }),
+        ...options.task,
+        container: { mounts: Object.entries(data).map(mountOf) },
+      },
     });
   const image = `postgres:${isBroken ? 'bad' : ''}${version}`;
   const group = isGrouped ? { [AVAILABILITY_GROUP_LABEL]: 'db' } : {};
@@ -178,6 +193,7 @@ export function specsOf(project: Project, stack: string, byDocker = false): Serv
       {
         replicas: web.replicas === 'autoscaled' ? 1 : web.replicas,
         labels: { ...(web.replicas === 'autoscaled' && AUTOSCALED), ...shared },
+        ...(project.hasStep && !byDocker && { preStart: { steps: [{ image: 'migrate:1' }] } }),
         task: {
           networks: web.hasExternalNetwork ? [{ target: EXTERNAL_NETWORK }] : [],
           ...(placement && { placement }),

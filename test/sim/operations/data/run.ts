@@ -3,6 +3,7 @@ import { isRunning } from '../../../../manager/model/services/releases.ts';
 import { isShoalError } from '../../../../shared/errors.ts';
 import type { ServiceSpec, VolumeLocation } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isOpen } from '../../../../shared/maintenance/plan.ts';
+import { isJob } from '../../../../shared/model/jobs/jobs.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { isOpenPhase } from '../../../../shared/model/volume/replacement.ts';
 import { STATE_CHANGES } from '../../../inventory/state-changes.ts';
@@ -14,8 +15,9 @@ import { type Outcome, outcomeOf } from '../outcome.ts';
 import { unfinishedMoves } from '../settle.ts';
 import type { Code } from '../world/environment.ts';
 import { World } from '../world/world.ts';
-import { COMMANDS, type CommandName } from './commands.ts';
+import { COMMANDS, type CommandName, dataNode } from './commands.ts';
 import { drawProject, EXTERNAL_NETWORK, PROXY, type Project } from './project.ts';
+import { Reboots } from './reboots.ts';
 import { Session } from './session.ts';
 
 const STEPS = 14;
@@ -29,6 +31,8 @@ const FAILOVER_MS = 15_000;
 const REMEDY = /"shoal volume (use|move) (\S+) (?:(?:--to )?(n\d+)|--empty)(?: --from (n\d+))?"/;
 const BLOCKED = /cannot move yet: no node can take it/;
 const MAX_CHOICES = 6;
+/** The commands that a run with faults adds to its steps. They return at once. */
+const BESIDE_FAULTS = ['docker kill of one container', 'restart', 'run a job'] as const;
 const DRAWN = Object.values(STATE_CHANGES).flatMap(({ searched = [] }) => searched);
 
 export type RunOptions = Readonly<{
@@ -61,6 +65,7 @@ export async function runDataSeed(
   session.writeChance = random.pick(WRITE_CHANCES);
   journal.note('project', JSON.stringify({ ...session.project, writeChance: session.writeChance }));
   world.observers.push(recordRule(world));
+  const reboots = new Reboots(world);
   const alerts = new DataAlerts(world, (service) => service.endsWith(`_${PROXY}`));
   return await outcomeOf(world, async () => {
     world.outside.queueLength = 1;
@@ -73,14 +78,22 @@ export async function runDataSeed(
     world.hasFaults = focus.hasFaults ?? seed % 3 === 0;
     for (let step = 0; step < STEPS; step++) {
       if (isUpgrading && hasHostPath(world)) world.migrate();
+      if (!reboots.isActive && world.fault(0.3))
+        await perform(
+          session,
+          reboots.start(() => world.host(dataNode(session))),
+        );
+      if (world.fault(0.15)) await perform(session, random.pick(BESIDE_FAULTS));
       await perform(session, random.pick(random.chance(0.6) ? favored : DRAWN));
       await world.run(random.pick(PAUSES_MS));
-      if (world.fault(0.25)) await disturb(session);
+      if (!reboots.isActive && world.fault(0.4)) await disturb(session);
       session.checkStored();
     }
+    await world.until('the last reboot', () => !reboots.isActive);
     world.hasFaults = false;
     if (isUpgrading) world.migrate();
     await settle(session);
+    await session.restarts.checkReported();
     await alerts.checkRemaining();
   });
 }
@@ -174,7 +187,7 @@ const isRefusedMove = ({ volume, move }: VolumeLocation) =>
 async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const { name } = spec;
   const { world } = session;
-  if (isBad(spec)) return;
+  if (isBad(spec) || isJob(spec)) return;
   if (session.service(name)?.updateStatus?.message.includes('paused by request'))
     await session.change(name, (live) => live, { serviceAction: 'resume' });
   if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));

@@ -9,11 +9,14 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { Client, type DeployOptions, STACK } from '../client.ts';
+import { RestartRules } from '../oracle/restarts.ts';
 import { SlotData } from '../oracle/slot-data.ts';
+import { restarted } from '../specs.ts';
 import type { Machine } from '../world/environment.ts';
 import { storageNames } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import {
+  holdsData,
   isScratch,
   NOTES_IMAGE,
   type Project,
@@ -35,6 +38,7 @@ export class Session extends Client {
   readonly world: World;
   readonly writes: Writes;
   readonly uploads: SlotData;
+  readonly restarts: RestartRules;
   /** The chance with which a web server or a worker writes to a mount, at its start, at each heartbeat and at its exit. */
   writeChance = 1;
   project: Project;
@@ -54,7 +58,10 @@ export class Session extends Client {
     this.project = project;
     this.writes = new Writes(world);
     this.uploads = new SlotData(world);
+    this.restarts = new RestartRules(world, holdsData);
     this.#unnamed = new UnnamedVolumes(this.uploads);
+    const { behaviorOf } = world;
+    world.behaviorOf = (task) => ({ ...behaviorOf(task), hasFiles: project.hasFiles });
     world.ledger.write = (host, task) => this.#write(host, task);
     world.observers.push({ committed: (batch) => this.#read(batch) });
   }
@@ -156,6 +163,14 @@ export class Session extends Client {
       return await this.update(...request);
     });
     this.#readWarnings(response);
+  }
+
+  /** Runs `shoal restart`, which keeps the containers of a Compose service. */
+  async restart(name: string): Promise<void> {
+    this.restarts.requested = name;
+    await this.change(name, restarted, { keepContainers: true }).finally(() => {
+      this.restarts.requested = undefined;
+    });
   }
 
   /** Creates a service as Docker's client does, and reads its warnings. */

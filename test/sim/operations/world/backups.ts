@@ -6,10 +6,12 @@ import {
 import { sleep } from '../../../../shared/clock.ts';
 import { NODE_SOURCES_PATH } from '../../../../shared/docker/api/bind-sources.ts';
 import { BackupMessage } from '../../../../shared/gen/shoal/v1/control.ts';
+import { HeldStorage } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { framedArchive, VOLUME_BACKUP_PATH } from '../../../../shared/volumes/backup-stream.ts';
 import {
   NODE_CONTENTS_PATH,
   nodeContentsJson,
+  parseContentsQuery,
 } from '../../../../shared/volumes/contents-request.ts';
 import {
   type NodeGet,
@@ -104,7 +106,13 @@ export class Backups {
     if (carried !== undefined) return carried;
     if (path === VOLUME_REPORT_PATH) return { status: 200, chunks: streamOf([reportOf(host)]) };
     if (path === NODE_CONTENTS_PATH) {
-      const body = JSON.stringify(nodeContentsJson.encode(this.#world.contentsOf(host)));
+      const { storage, problem } = this.#world.contentsOf(host);
+      const { readyMs } = parseContentsQuery(new URLSearchParams(query));
+      const files = host.tasks.running
+        .filter((task) => readyMs?.has(task.id) && this.#world.behaviorOf(task).hasFiles)
+        .map(({ serviceName }) => HeldStorage.fromPartial({ kind: 'files', service: serviceName }));
+      const contents = { storage: [...storage, ...files], problem };
+      const body = JSON.stringify(nodeContentsJson.encode(contents));
       return { status: 200, chunks: streamOf([body]) };
     }
     if (path === NODE_SOURCES_PATH) {

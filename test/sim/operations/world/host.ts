@@ -257,7 +257,12 @@ export class Host implements MaintainedHost {
       this.isLinked = true;
       this.#connectionChanged();
     }
-    if (!this.isDead) return;
+    this.powerOn();
+  }
+
+  /** Ends a power loss, but not a partition. */
+  powerOn(): void {
+    if (!this.isDead || this.isDestroyed) return;
     this.isDead = false;
     this.#boot();
   }

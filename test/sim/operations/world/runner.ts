@@ -6,6 +6,7 @@ import type { Timer } from '../../../../shared/clock.ts';
 import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { restartsOf } from '../../../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { messageFields } from '../../../../shared/reasons/write.ts';
 import type { Environment, Machine } from './environment.ts';
 import { sourcesOf } from './mounts.ts';
 
@@ -30,6 +31,8 @@ export class Runner {
   #restart: 'delayed' | 'due' | undefined;
   /** False from a power loss until the task is allowed to start again. */
   #isAdmitted = true;
+  /** Whether the running task reports that its host is shutting down. */
+  #reportsShutdown = false;
   #timers: Timer[] = [];
 
   constructor(
@@ -70,7 +73,6 @@ export class Runner {
   /** Applies the version of the task that the leader has sent. */
   update(task: Task): void {
     this.task = task;
-    this.#isAdmitted = true;
     if (!isWanted(task.desiredState)) this.stop();
     else if (this.hasProcess) this.#followRequest();
     else if (this.#restart !== undefined) this.resume();
@@ -83,8 +85,8 @@ export class Runner {
   report(): TaskStatus | undefined {
     const [state, healthy, runs] = [this.#state, this.#healthy, this.#runs];
     const { status: stored } = this.task;
-    const hasFiles =
-      this.#restart !== undefined && runs.keepsFailing ? this.#hasFiles() : undefined;
+    const isSearched = this.#reportsShutdown || (this.#restart !== undefined && runs.keepsFailing);
+    const hasFiles = isSearched ? this.#hasFiles() : undefined;
     const progress = runs.restarts - restartsOf(stored) || state - (stored?.state ?? TaskState.NEW);
     const isSame = healthy === stored?.healthy && hasFiles === stored.hasFiles;
     if (progress < 0 || (progress === 0 && isSame)) return undefined;
@@ -104,9 +106,14 @@ export class Runner {
     if (this.hasProcess) this.#exit(TaskState.FAILED, 'the container was killed', cause);
   }
 
+  announceShutdown(): void {
+    const canRestart = this.#stopsFor === undefined && this.#runs.allowsRestart('host');
+    this.#reportsShutdown = this.hasProcess && canRestart && this.#hasFiles();
+  }
+
   /** Ends the process, and forgets all changes of the task that are newer than `saved`. */
   losePower(saved: Task | undefined): void {
-    this.#isAdmitted = false;
+    this.#isAdmitted = !this.hasProcess && this.#restart === undefined;
     if (saved?.restartsInPlace && isWanted(saved.desiredState)) {
       this.task = saved;
       this.#stopsFor = undefined;
@@ -114,10 +121,10 @@ export class Runner {
     this.kill('host');
   }
 
-  /** Lets the task start after a boot, although no leader has confirmed it. */
-  admitWithoutLeader(): void {
+  /** Lets the task start after a boot. Without a leader, a hold no longer applies. */
+  admit(isLeaderless: boolean): void {
     this.#isAdmitted = true;
-    this.#runs.releaseHold();
+    if (isLeaderless) this.#runs.releaseHold();
     this.resume();
   }
 
@@ -216,6 +223,7 @@ export class Runner {
     this.#state = state;
     this.#err = err;
     this.#healthy = false;
+    this.#reportsShutdown = false;
     this.#restart = undefined;
     this.#cancelTimers();
     const run = runs.restarts;
@@ -256,6 +264,7 @@ export class Runner {
       container: hasContainer ? { containerId: task.id } : undefined,
       keptFiles: this.#world.behaviorOf(task).keptFiles,
       hasFiles,
+      ...(this.#reportsShutdown && messageFields({ code: 'host-shutdown' })),
     });
   }
 

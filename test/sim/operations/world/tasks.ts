@@ -7,11 +7,12 @@ import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import type { Environment, Machine } from './environment.ts';
+import { taskName } from './journal.ts';
 import { sourcesOf } from './mounts.ts';
 import { Runner } from './runner.ts';
 
 const SAVE_AFTER_MS = 500;
-const LEADERLESS_AFTER_MS = 10_000;
+const POLL_MS = 500;
 
 export class Tasks {
   readonly #world: Environment;
@@ -21,7 +22,11 @@ export class Tasks {
   #assigned: ReadonlyMap<string, Task> = new Map();
   #saved = this.#assigned;
   #saveTimer: Timer | undefined;
-  #leaderTimer: Timer | undefined;
+  #pollTimer: Timer | undefined;
+  /** When the daemon started, or when it last had a leader. */
+  #searchStartMs = 0;
+  /** When the host last had a leader. It is undefined after a boot. */
+  #seenMs: number | undefined;
 
   constructor(world: Environment, host: Machine) {
     this.#world = world;
@@ -46,20 +51,25 @@ export class Tasks {
       if (runner.hasProcess && selects(runner.task)) runner.kill();
   }
 
+  /** Makes the running tasks report the files that a replacement would lack. */
+  announceShutdown(): void {
+    for (const runner of this.#runners.values()) runner.announceShutdown();
+  }
+
   losePower(): void {
     this.#assigned = this.#saved;
+    this.#seenMs = undefined;
     for (const [id, runner] of this.#runners) runner.losePower(this.#saved.get(id));
   }
 
   daemonStarted(): void {
-    const runners = [...this.#runners.values()];
-    for (const runner of runners) runner.resume();
-    if (runners.some(({ awaitsAdmission }) => awaitsAdmission))
-      this.#leaderTimer = this.#world.clock.after(LEADERLESS_AFTER_MS, () => this.#admit());
+    this.#searchStartMs = this.#world.nowMs;
+    for (const runner of this.#runners.values()) runner.resume();
+    this.#poll();
   }
 
   daemonStopped(): void {
-    this.#leaderTimer?.cancel();
+    this.#pollTimer?.cancel();
     this.#saveTimer?.cancel();
     this.#saveTimer = undefined;
   }
@@ -70,6 +80,7 @@ export class Tasks {
     for (const task of this.#world.store.tasksOfNode(this.#host.id))
       if (isHeld(task)) assigned.set(task.id, task);
     this.#receive(assigned);
+    this.#noteLeader();
     for (const [id, runner] of this.#runners) {
       const task = assigned.get(id);
       if (task === undefined || !isWanted(task.desiredState)) runner.stop();
@@ -79,6 +90,7 @@ export class Tasks {
     for (const task of assigned.values()) {
       const runner = this.#runners.get(task.id) ?? this.#add(task);
       runner.update(task);
+      if (runner.awaitsAdmission) this.#admit(runner, 'current');
       const status = runner.report();
       if (status !== undefined) reports.push(taskStatusAction(task.id, status));
     }
@@ -108,14 +120,39 @@ export class Tasks {
     });
   }
 
-  /** Starts what the host ran before its boot, because it has found no leader. */
-  #admit(): void {
-    for (const [id, runner] of this.#runners) {
-      const saved = this.#saved.get(id);
-      if (!runner.awaitsAdmission || !saved?.restartsInPlace || !isWanted(saved.desiredState))
-        continue;
-      if (!saved.volumes?.attachments.length) runner.admitWithoutLeader();
-    }
+  #noteLeader(): void {
+    this.#searchStartMs = this.#world.nowMs;
+    this.#seenMs = this.#world.nowMs;
+  }
+
+  /** Checks the tasks that wait after a boot, until none is left. A task that was not saved needs a leader. */
+  #poll(): void {
+    const waiting = [...this.#runners.values()].filter(({ awaitsAdmission }) => awaitsAdmission);
+    if (waiting.length === 0) return;
+    this.#pollTimer = this.#world.clock.after(POLL_MS, () => this.#poll());
+    if (this.#host.isConnected && this.#world.leader !== undefined) return;
+    for (const runner of waiting)
+      if (this.#assigned.has(runner.task.id)) this.#admit(runner, 'none');
+  }
+
+  /** A manager's own store can only keep further tasks from starting, so the model omits it. */
+  #admit(runner: Runner, leader: 'current' | 'none'): void {
+    const [{ code, nowMs, journal }, { disk }] = [this.#world, this.#host];
+    const task = this.#assigned.get(runner.task.id) ?? runner.task;
+    const uses = task.localVolumes?.uses ?? [];
+    const { kind } = code.admitAfterBoot(task, {
+      leader,
+      searchMs: nowMs - this.#searchStartMs,
+      disk: this.#seenMs === undefined ? 'unchecked' : 'confirmed',
+      contactAgeMs: this.#seenMs === undefined ? undefined : nowMs - this.#seenMs,
+      isStopped: false,
+      outdatedVolume: uses.find(({ name }) => disk.restartProblem(name, uses))?.name,
+      hasSecret: () => this.#host.raftId !== '',
+    });
+    if (kind === 'wait') return;
+    journal.count(`admissions after a boot ${leader === 'none' ? 'without' : 'with'} a leader`);
+    if (leader === 'none') journal.note(this.#host.id, `admits ${taskName(task)} without a leader`);
+    runner.admit(leader === 'none');
   }
 
   /** Unlike the agent, the model waits for another service's task only if the managers have deleted it, and so cannot order the two. */
