@@ -44,6 +44,8 @@ test.before(async () => {
     },
     ports: [{ target: 80, published: 8080, mode: 'host' }],
     volumes: ['./site:/site:ro'],
+    // With this capability, each run gets a new network namespace.
+    cap_add: ['NET_ADMIN'],
     secrets: ['key'],
     configs: ['settings'],
   };
@@ -54,7 +56,12 @@ test.before(async () => {
     'compose.yaml': JSON.stringify({
       services: {
         web,
-        side: { ...service('exec sleep 600'), network_mode: 'service:web' },
+        // This container ignores its stop signal, so it keeps the old namespace of `web` alive.
+        side: {
+          ...service('trap "" TERM; exec sleep 600'),
+          stop_grace_period: '1s',
+          network_mode: 'service:web',
+        },
         peer: service('exec sleep 600'),
       },
       secrets: { key: { file: './key' } },
@@ -85,6 +92,14 @@ test.serial('a crash keeps the files and the address, and ends the connections',
   t.is(await exec('side', 'wget -qO- http://127.0.0.1'), 'page');
 });
 
+test.serial('a restarted container has no socket of the previous run', async (t) => {
+  // The client closes first, which leaves its socket in TIME_WAIT.
+  await exec('peer', 'nc web 80 -e true; killall -9 sleep').catch(() => undefined);
+  await untilRun('peer', 1);
+  t.notRegex(await exec('peer', 'netstat -tn'), /^tcp/m);
+  t.is(await exec('peer', 'wget -qO- http://web'), 'page');
+});
+
 test.serial('a failed health check and "docker restart" start the same container', async (t) => {
   await exec('web', 'touch /tmp/sick');
   await untilRun('web', 2);
@@ -100,7 +115,7 @@ test.serial('a failed health check and "docker restart" start the same container
 test.serial('a power loss keeps the files, and the secrets and shipped files return', async (t) => {
   await host.cutPower();
   await host.boot();
-  await Promise.all([untilRun('web', 4), untilRun('peer', 1)]);
+  await Promise.all([untilRun('web', 4), untilRun('peer', 2)]);
   t.is(await exec('web', 'cat /run/secrets/key /settings /db'), 'secret config rows');
   t.is(await exec('peer', 'wget -qO- http://web'), 'page');
   t.regex(await host.docker(`port ${containers.web}`), /:8080/);

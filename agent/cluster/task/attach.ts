@@ -54,7 +54,10 @@ export async function attachTask(
   container: AttachableContainer,
   signal: AbortSignal,
 ): Promise<TaskNetworking> {
-  const local = localTask(task, deps.host, container.id);
+  const local: LocalTask = {
+    ...localTask(task, deps.host, container.id),
+    ...(container.network && { wasAttached: true }),
+  };
   const nodeLocal = task.networks.filter(({ addresses }) => addresses.length === 0);
   if (nodeLocal.length === 0) return deps.dataPlane.attach(local, signal);
   const isShared = local.attachments.length > 0 || local.isBridged;

@@ -1,5 +1,5 @@
 // A task with the label `shoal.network-of` joins the network namespace of another service's task, the owner. The namespace
-// loses its interfaces when the owner stops, so the task then fails. Its next run or its replacement joins the new namespace.
+// can lose its interfaces when the owner stops, so the task then fails. Its next run or its replacement joins the owner again.
 
 import { ShoalError } from '../../../shared/errors.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';

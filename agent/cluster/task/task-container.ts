@@ -113,8 +113,8 @@ export type TaskContainerDeps = Readonly<{
   isEmpty: IsEmpty;
   /** Identifies the current boot of the host. If omitted, all containers are from this boot. */
   bootId?: string;
-  /** Resets the TCP connections in the network namespace at `path`. Never rejects. */
-  resetConnections?(path: string): Promise<void>;
+  /** Resets the TCP connections in the network namespace at `path`, and reports whether none is left. Never rejects. */
+  clearSockets?(path: string): Promise<boolean>;
   health: HealthStore;
   host: HostFacts;
   /** Returns the node's memory for containers, if it is known. */
@@ -153,6 +153,8 @@ export class TaskContainer {
   #keptFiles: readonly KeptFile[] = [];
   /** The id of the container whose networks are attached or being attached. */
   #attachedId: string | undefined;
+  /** Whether the attachment is complete. That of a container that was adopted after its exit has been removed. */
+  #isAttached = false;
   /** The id of the container that holds cluster volumes. */
   #holderId: string | undefined;
   /** The boot in which the container's files in memory were written. */
@@ -179,6 +181,7 @@ export class TaskContainer {
     this.#id = config.id;
     this.#hostname = config.hostname;
     this.#priority = config;
+    this.#isAttached = state.pid > 0;
     this.#ports = boundPorts(config);
     this.#keptFiles = task().status?.keptFiles?.files ?? [];
     if (state.status !== 'created' && config.network.mode === 'netns') this.#attachedId = config.id;
@@ -301,16 +304,19 @@ export class TaskContainer {
   }
 
   /**
-   * Releases what the last run has used. The next run gets a new network namespace, as in Docker, because the sockets and
-   * interfaces in the old one can keep a process from starting.
+   * Releases what the last run has used, and resets its connections. A leftover socket or interface can keep a process from
+   * starting, so the network namespace is kept only if it is as good as a new one. That saves about 0.1 s.
    */
   async releaseRun(): Promise<void> {
-    const { network, networkOwnerId } = await this.#config();
-    // A closed socket that still has unsent data would lose its link before its FIN, and the peer would wait forever.
-    if (network.mode === 'netns' && networkOwnerId === undefined && !this.isFromEarlierBoot)
-      await this.#deps.resetConnections?.(network.path);
+    const { clearSockets, dataPlane } = this.#deps;
+    const config = await this.#config();
+    const { network, networkOwnerId } = config;
+    const hasNamespace = network.mode === 'netns' && networkOwnerId === undefined;
+    const isClear = hasNamespace && this.#isAttached && (await clearSockets?.(network.path));
+    const isBroken = await Promise.race([dataPlane.untilBroken(this.#task().id), undefined]);
+    const isKept = isClear && isBroken === undefined && !canChangeNetwork(config);
     this.#next = undefined;
-    await Promise.all([this.#releaseStorage(), this.#detachNetworks()]);
+    await Promise.all([this.#releaseStorage(), isKept || this.#detachNetworks()]);
   }
 
   /**
@@ -404,6 +410,7 @@ export class TaskContainer {
 
   async #detachNetworks(): Promise<void> {
     if (this.#attachedId === undefined) return;
+    this.#isAttached = false;
     try {
       await detachTask(this.#deps, this.#task().id, this.#attachedId);
     } catch (error) {
@@ -512,7 +519,7 @@ export class TaskContainer {
       networking: await this.#attach(config, this.#stop).catch((error: unknown) => {
         // Another container can have taken the address on a node-local network.
         if (this.#stop.aborted || !nodeLocalAttachment(config)) throw error;
-        return this.#attach({ id: config.id }, this.#stop);
+        return this.#attach({ id: config.id, network: { mode: 'none' } }, this.#stop);
       }),
     };
     return this.#next.networking;
@@ -526,6 +533,7 @@ export class TaskContainer {
     if (networks.some(({ target }) => target === 'host' || target === 'none')) return undefined;
     this.#attachedId = container.id;
     const networking = await attachTask(this.#deps, this.#task(), container, signal);
+    this.#isAttached = true;
     this.#ports = networking.hostPorts;
     return networking;
   }
@@ -611,6 +619,12 @@ export class TaskContainer {
       }
     }
   }
+}
+
+/** Reports whether a container is allowed to change the interfaces, routes or firewall rules of its network namespace. */
+function canChangeNetwork({ security, capabilityAdd }: ContainerConfig): boolean {
+  const isAdmin = (name: string) => /^(CAP_)?(ALL|NET_ADMIN|SYS_ADMIN)$/i.test(name);
+  return security?.privileged === true || capabilityAdd.some(isAdmin);
 }
 
 function cannotRestart(why: string): ShoalError {

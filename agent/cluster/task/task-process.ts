@@ -407,7 +407,7 @@ export class TaskProcess {
     const ownerId = own?.config.networkOwnerId;
     if (own === undefined || ownerId === undefined) return never;
     const owner = await this.#deps.runtime.get(ownerId);
-    // An owner that has restarted since this process started has another namespace.
+    // An owner that has restarted since this process started can have another namespace.
     const hasRestarted =
       owner?.config.runs?.restarts && owner.state.startedAtMs > own.state.startedAtMs;
     try {

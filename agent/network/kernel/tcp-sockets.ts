@@ -23,6 +23,8 @@ const MESSAGE = { list: 20, destroy: 21 };
  */
 const WAITING_STATES = (1 << 1) | (1 << 2) | (1 << 4) | (1 << 5);
 const LISTENING_STATES = 1 << 10;
+/** All states of a connection, including TIME_WAIT. */
+export const CONNECTION_STATES = 0xffe & ~LISTENING_STATES;
 const ID_AT = 4;
 const ID_BYTES = 48;
 const ATTRIBUTES_AT = 72;

@@ -38,6 +38,8 @@ export type LocalTask = Readonly<{
   guest?: StandaloneLink;
   /** Set if the task is on the ingress network only for internal routes. It then sends only replies through that network. */
   hasPassiveIngress?: boolean;
+  /** Set if the task can have links from an earlier attachment, whose namespace a process or a socket keeps alive. */
+  wasAttached?: boolean;
   /**
    * Set for the HTTP proxy's link to a network. New TCP connections to these virtual IPs and ports, such as `10.0.1.2 . 80`,
    * go to the proxy. Another call of `attach` replaces the list.

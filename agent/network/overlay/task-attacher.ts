@@ -1,3 +1,4 @@
+import { finishAll } from '../../../shared/async/finish-all.ts';
 import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -77,6 +78,7 @@ export class TaskAttacher {
     }
     if (unrouted.length > 0) await this.#routeAddedSubnets(unrouted);
     if (todo.length === 0) return;
+    await this.#removeFormerLinks(todo);
     await kernel.createNamespaces(
       todo.flatMap(({ plan }) => (plan.isGuest ? [] : [plan.namespace])),
     );
@@ -104,6 +106,24 @@ export class TaskAttacher {
       }
     }
     if (direct.length > 0) await kernel.tune(undefined, direct);
+  }
+
+  /** A detached task's links are only set down. They keep their names until the kernel has destroyed its old namespace. */
+  async #removeFormerLinks(tasks: readonly PlannedTask[]): Promise<void> {
+    const links = tasks
+      .filter(({ entry }) => entry.state === 'attaching' && entry.task.wasAttached)
+      .flatMap(({ plan }) => plan.interfaces)
+      .filter((link) => this.#namespaces.peerLink(link) === undefined);
+    await finishAll(
+      Array.from(
+        Map.groupBy(links, (link) => link.peerNamespace),
+        ([namespace, own]) =>
+          this.#deps.kernel.removeLinks(
+            namespace,
+            own.map(({ peer }) => peer),
+          ),
+      ),
+    );
   }
 
   /** Resolves the `attach` calls of tasks that are now attached, and rejects those of tasks that keep failing. */

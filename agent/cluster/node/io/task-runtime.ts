@@ -41,7 +41,7 @@ import type { ImagePeers } from '../../../image/peers/types.ts';
 import type { ImageGate } from '../../../image/trust/types.ts';
 import type { ContainerNames } from '../../../network/bridge/container-names.ts';
 import type { HostNetworks } from '../../../network/bridge/types.ts';
-import { destroySockets } from '../../../network/connections/io/destroy-sockets.ts';
+import { clearSockets } from '../../../network/connections/io/destroy-sockets.ts';
 import type { ClusterLinks } from '../../../network/guests/cluster-links.ts';
 import type { HostListenerReader } from '../../../network/host-listeners/listeners.ts';
 import { HostForwarding } from '../../../network/kernel/io/forwarding.ts';
@@ -217,11 +217,11 @@ export function createTaskRuntime(
       log,
     }),
     bootId: bootId(parts.paths.runDir),
-    resetConnections: async (path) => {
-      await destroySockets(path, () => true).catch((error: unknown) =>
-        log.debug('cannot reset the connections of a task', { path, error: messageOf(error) }),
-      );
-    },
+    clearSockets: (path) =>
+      clearSockets(path).catch((error: unknown) => {
+        log.debug('cannot reset the connections of a task', { path, error: messageOf(error) });
+        return false;
+      }),
     hasFiles: async (id, readyAtMs, signal) => {
       const found = await parts.files.written(id, signal, readyAtMs).catch((error: unknown) => {
         log.debug('cannot search a container', { id, error: messageOf(error) });

@@ -3,6 +3,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import type { Tuple } from '../../kernel/conntrack.ts';
 import { dump, sendAll } from '../../kernel/io/netlink-socket.ts';
 import {
+  CONNECTION_STATES,
   destroyRequest,
   listRequest,
   parseSockets,
@@ -21,6 +22,17 @@ export async function destroySockets(
   const sockets = await listSockets(path, select);
   await sendAll(path, 'sock-diag', sockets.map(destroyRequest));
   return sockets.length;
+}
+
+/**
+ * Aborts all TCP connections in the network namespace at `path`, and reports whether none is left. Older
+ * kernels cannot destroy a socket in TIME_WAIT.
+ */
+export async function clearSockets(path: string): Promise<boolean> {
+  const list = () => listSockets(path, () => true, CONNECTION_STATES);
+  const sockets = await list();
+  await sendAll(path, 'sock-diag', sockets.map(destroyRequest));
+  return sockets.length === 0 || (await list()).length === 0;
 }
 
 /** Reports whether the kernel can destroy sockets, by trying it with a connection of this process on the loopback interface. */
@@ -51,10 +63,14 @@ function ignoreAbort(): undefined {
   return undefined;
 }
 
-async function listSockets(path: string, select: (socket: Tuple) => boolean): Promise<TcpSocket[]> {
+async function listSockets(
+  path: string,
+  select: (socket: Tuple) => boolean,
+  states?: number,
+): Promise<TcpSocket[]> {
   const found: TcpSocket[] = [];
   for (const version of [4, 6] as const) {
-    for await (const sockets of dump(path, 'sock-diag', listRequest(version), parseSockets))
+    for await (const sockets of dump(path, 'sock-diag', listRequest(version, states), parseSockets))
       found.push(...sockets.filter(select));
   }
   return found;

@@ -183,7 +183,10 @@ export class LinuxKernel implements Kernel {
 
   async removeLinks(namespace: Namespace, names: readonly string[]): Promise<void> {
     const lines = names.map((name) => `link del ${name}`);
-    check(lines, await this.#shellsOf(namespace).ip.run(lines), 'network-object-missing');
+    const { ip } = this.#shellsOf(namespace);
+    check(lines, await ip.run(lines), 'network-object-missing');
+    // `ip` caches the index of each link name, and the next link with one of these names gets another index.
+    if (names.length > 0) await ip.close();
   }
 
   async configureContainers(

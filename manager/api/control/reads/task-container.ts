@@ -87,7 +87,8 @@ function taskWithContainer(view: ReadView, reference: string): Task | undefined 
   if (!ID.test(reference)) return undefined;
   let found: Task | undefined;
   for (const task of view.all('task')) {
-    if (!containerIdOf(task).startsWith(reference)) continue;
+    // The records of a task's earlier runs have its container's id.
+    if (task.exitOf !== undefined || !containerIdOf(task).startsWith(reference)) continue;
     if (found !== undefined) {
       throw new ShoalError(
         'invalid-argument',

@@ -70,6 +70,15 @@ test('a crashed task starts the same container again, in a new network namespace
   t.deepEqual(runtime.log, ['start']);
 });
 
+test('a network namespace without sockets is kept, unless the container can reconfigure it', async (t) => {
+  for (const capabilityAdd of [[], ['CAP_NET_ADMIN']]) {
+    const fields = { spec: { container: { image: 'web:1', capabilityAdd } } };
+    const { crash, dataPlane } = await running(fields, { clearSockets: async () => true });
+    await crash();
+    t.is(dataPlane.log.includes('detach'), capabilityAdd.length > 0);
+  }
+});
+
 test('a status has the last five exits, and the last one says that no attempt is left', async (t) => {
   const { crash, wait, reports, runtime } = await running(withPolicy({ maxAttempts: 7 }));
   for (let run = 0; run < 8; run += 1) {

@@ -85,3 +85,9 @@ test('summarizeWritten() counts a file that was added to collected files later',
     '/app/static/avatars 1',
   ]);
 });
+
+test('summarizeWritten() has the files of earlier runs, but not the configuration of a restart', (t) => {
+  const output = `${record('/store/db', 5, 60_000)}${record('/etc/app.conf', 5, 900_100)}\0`;
+  const found = summarizeWritten(output, STARTED_MS, STARTED_MS + 1_000, [STARTED_MS + 900_000]);
+  t.deepEqual(found.Directories, [{ Path: '/store', Files: 1, SizeBytes: 5 }]);
+});
