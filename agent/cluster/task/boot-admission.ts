@@ -20,7 +20,7 @@ export type Search = Readonly<{
    * `current` while the node has the assignments of an open session, and `expected` while a manager is about to respond.
    */
   leader: 'current' | 'expected' | 'none';
-  /** The time since shoald began to look for a leader, or since it lost one. */
+  /** The time since shoald started, or since it lost a leader. */
   searchMs: number;
   disk: DiskState;
 }>;

@@ -18,6 +18,8 @@ import type { OwnItems, ReadOwnItems } from './saved-items.ts';
 import type { TaskContainerDeps } from './task-container.ts';
 
 export type BootGateDeps = Readonly<{
+  /** Returns the time since shoald started. If omitted, the search begins with `run`. */
+  uptimeMs?(): number;
   /** If omitted, the disk counts as unchecked. */
   diskState?(): DiskState;
   /** If omitted, the host has no manager. */
@@ -33,10 +35,9 @@ type UseSaved = (own: OwnItems | undefined) => void;
 const POLL_MS = 250;
 /** Interval at which a waiting task is checked and a failed manager is asked, after the search has ended. */
 const SLOW_POLL_MS = 2_000;
-/**
- * Time of the search after which tasks no longer wait for this host's manager. A manager without a leader accepts calls
- * 10 s after it has loaded its log.
- */
+/** The search lasts at least this long after the adoption, so that it includes a check-in even if shoald starts slowly. */
+const MIN_SEARCH_MS = 4_000;
+/** Time of the search after which tasks no longer wait for this host's manager, which first loads its log. */
 const STORE_WAIT_MS = 3 * SEARCH_MS;
 
 /** Collects the facts for `admitAfterBoot`, and holds tasks until it admits them. */
@@ -94,7 +95,8 @@ export class BootGate {
     const { clock, log } = this.#deps;
     const isOver = () => signal.aborted || this.#hasHadLeader;
     this.#closed = signal;
-    this.#searchStartMs = clock.monotonicMs();
+    const elapsedMs = Math.min(this.#deps.uptimeMs?.() ?? 0, SEARCH_MS - MIN_SEARCH_MS);
+    this.#searchStartMs = clock.monotonicMs() - elapsedMs;
     // A node that joins has nothing to fall back to.
     while (this.#set.revision > 0 && !isOver()) {
       if (isOnItsOwn(this.#search())) {

@@ -207,6 +207,7 @@ export function createTaskRuntime(
     volumes: parts.volumes,
     volumeClaims: parts.volumeClaims,
     volumeCopies: parts.volumeCopies,
+    uptimeMs: () => process.uptime() * 1000,
     slotVolumes: parts.slotVolumes,
     shipped: new ShippedMounts({
       directory: parts.paths.shippedFiles,

@@ -142,6 +142,15 @@ for (const wasReady of [true, false])
     t.deepEqual([hasStarted(), proxied], [true, [false, true]]);
   });
 
+test('the start of shoald counts toward the search, but leaves 4 s of it', async (t) => {
+  const { reboot, wait, hasStarted } = await host();
+  await reboot({ uptimeMs: () => 60_000 });
+  await wait(3_900);
+  t.false(hasStarted());
+  await wait(200);
+  t.true(hasStarted());
+});
+
 test('a task that crashes gets no traffic until it is ready again, once the session is lost', async (t) => {
   const { tasks, runtime, wait, proxied } = await host({}, false);
   t.deepEqual(proxied, [false]);
