@@ -24,13 +24,17 @@ const task = (containerId: string, nodeId: string, slot: number) =>
   });
 const FIRST = task('aaaaaaaaaaaa11'.padEnd(64, '0'), NODE.id, 1);
 const SECOND = task('aaaaaaaaaaaa22'.padEnd(64, '0'), DOWN.id, 2);
+const EARLIER_RUN = {
+  ...task(FIRST.status?.container?.containerId ?? '', NODE.id, 1),
+  exitOf: FIRST.id,
+};
 const NEW = task('', NODE.id, 3);
 const VIEWER = { ...SOCKET_CALLER, role: 'viewer', mayUseHosts: false, way: 'token' } as const;
 
 async function fixture() {
   const { store, consensus } = await storeFixture({
     node: [NODE, DOWN],
-    task: [FIRST, SECOND, NEW],
+    task: [FIRST, EARLIER_RUN, SECOND, NEW],
   });
   const noted: (Subject & { result: string })[] = [];
   const audit: AuditTrail = {
