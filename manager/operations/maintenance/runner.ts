@@ -107,7 +107,7 @@ class MaintenanceLoop implements LoopBody {
     if (plan === before && nodes.length === 0) return { units: [], wakeInMs };
     const rebalances =
       plan.state === 'completed' && plan.spec?.kind === 'reboot'
-        ? rebalanceActions(store, nowMs, () => newId(random))
+        ? rebalanceActions(store, plan, nowMs, () => newId(random))
         : [];
     const permissions = nodes
       .filter((node) => stopsAllTasks(node) && !stopsAllTasks(store.get('node', node.id)))

@@ -192,6 +192,21 @@ test('tasks that their placement rules keep on a node restart in place', async (
   t.deepEqual([client.ready(pinned.name).length, client.ready(spread.name).length], [1, 2]);
 });
 
+test('the spread after the reboots moves no Compose container that is older than the plan', async (t) => {
+  const { world, client, host, rest } = await start(1, 1);
+  const labels = { 'shoal.lifecycle': 'compose' };
+  await client.updateNode(host(1).id, { availability: NodeAvailability.PAUSE });
+  await client.start(serviceSpec('web', 'web:1', { replicas: 3, labels }));
+  await client.activate(host(1).id);
+  const ids = () => client.ready('web').map(({ id }) => id);
+  const before = ids();
+  await client.startPlan('reboot', { nodeIds: [host(1).id] });
+  await rest();
+  await world.run(30_000);
+  t.is(client.plan?.state, 'completed');
+  t.deepEqual(ids(), before);
+});
+
 test('a single node reboots with all of its tasks', async (t) => {
   const { client, service, rest, phases } = await start(1, 0);
   const { name } = await service('web', 2);
