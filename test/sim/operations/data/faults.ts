@@ -1,4 +1,5 @@
-// The faults of versions 0.5.0 to 0.7.0 that lost data, planted again. The search has to find them without a script.
+// The faults of versions 0.5.0 to 0.7.0 that lost data, planted again, and faults of restarts in place. The search has to
+// find them without a script.
 import type { Edit } from '../../mutant-list.ts';
 import { loadCode } from '../load-code.ts';
 import { IMAGE_VOLUME, type Project } from './project.ts';
@@ -21,6 +22,7 @@ const edit = (file: string, find: string, replace: string): Edit => ({
 });
 
 const SLOT_VOLUMES = 'model/volumes/locations/slot-volumes.ts';
+const RESTART = 'scheduling/orchestrator/restart.ts';
 const BINDINGS = 'model/volumes/locations/bindings.ts';
 
 /** In 0.6.0, the volume of a service that can have two replicas had no record. */
@@ -32,6 +34,8 @@ const NO_REPLICA_RECORDS = edit(
 
 const storedIn = (prefix: string) => (project: Project) =>
   project.sources.db === `${prefix}db` && !project.isPinned;
+
+const isOfShoal = ({ isOfDocker }: Project) => !isOfDocker;
 
 export const FAULTS: readonly Fault[] = [
   {
@@ -74,7 +78,7 @@ export const FAULTS: readonly Fault[] = [
     ],
     violation: /staging.* corrupt|lacks acknowledged writes in \/srv/,
     focus: { favored: ['deploy an environment'], accepts: storedIn('/srv/') },
-    seed: 8,
+    seed: 1,
   },
   {
     name: 'a service with several replicas restarts without its uploads',
@@ -87,7 +91,7 @@ export const FAULTS: readonly Fault[] = [
     edits: [edit(SLOT_VOLUMES, 'return holdsData ?', 'return false ?')],
     violation: /db.* lacks acknowledged writes in \/srv/,
     focus: { hasFaults: true, accepts: storedIn('/srv/') },
-    seed: 2,
+    seed: 7,
   },
   {
     name: "a database fails over from its image's volume",
@@ -96,7 +100,7 @@ export const FAULTS: readonly Fault[] = [
     ],
     violation: /db.* lacks acknowledged writes in \w+_anon-/,
     focus: { hasFaults: true, accepts: storedIn(IMAGE_VOLUME) },
-    seed: 3,
+    seed: 8,
   },
   {
     name: "a service of Docker's client fails over without its volume",
@@ -137,7 +141,7 @@ export const FAULTS: readonly Fault[] = [
     edits: [edit('safety/home.ts', 'isScratch(view, location)', 'false')],
     violation: /proxy (is false|has no data)/,
     focus: { hasFaults: true, accepts: ({ hasProxy }) => hasProxy },
-    seed: 2,
+    seed: 1,
   },
   {
     name: 'node autoscaling deletes the host with the only copy',
@@ -150,7 +154,47 @@ export const FAULTS: readonly Fault[] = [
       favored: ['node autoscale'],
       accepts: ({ web }) => web.choice === 'x-copies: per-node',
     },
+    seed: 9,
+  },
+  {
+    name: 'a node restarts the task of a job',
+    edits: [edit('model/services/restart-request.ts', ' && !isJob(spec)', '')],
+    violation: /report.* runs again/,
+    focus: { favored: ['run a job', 'docker kill of one container'] },
+    seed: 19,
+  },
+  {
+    name: 'a node that is cut off remembers only the last exit',
+    edits: [
+      {
+        file: 'agent/cluster/task/task-runs.ts',
+        find: '...this.#record.exits, exit',
+        replace: 'exit',
+      },
+    ],
+    violation: /the history of .* has exits/,
+    focus: { hasFaults: true, accepts: isOfShoal },
     seed: 1,
+  },
+  {
+    name: 'a planned reboot replaces the container of a database',
+    edits: [edit(RESTART, "evictionReason === 'reboot' && canBeHeld(task, context)", 'false')],
+    violation: /db.* loses its container/,
+    focus: { favored: ['cluster reboot'], accepts: isOfShoal },
+    seed: 1,
+  },
+  {
+    name: 'a database that keeps crashing gets a new container',
+    edits: [
+      edit(
+        'scheduling/orchestrator/in-place.ts',
+        'localTie(cluster, service, task) || hasWrittenData(service, task, node)',
+        'false',
+      ),
+    ],
+    violation: /db.* loses its container/,
+    focus: { favored: ['docker kill of one container'], accepts: isOfShoal },
+    seed: 2,
   },
 ];
 
