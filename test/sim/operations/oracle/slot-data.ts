@@ -36,6 +36,8 @@ type History = {
   isReleased: boolean;
   /** True if `shoal volume use` has chosen another copy, and no later task has continued the history. */
   isGivenUp: boolean;
+  /** True if a scale-down has removed a slot with the history, and has kept other replicas. */
+  hasLostSlot?: true;
 };
 
 /** The node and the history that `shoal volume use` has chosen, and the tasks that existed then. */
@@ -216,6 +218,14 @@ export class SlotData {
       own.length > 0 || history || hasOwnCopy ? own : this.#expectedByNewSlot(task, name, all);
     const text = `${taskName(task)} lacks acknowledged writes in ${name}`;
     for (const missed of expected.filter((one) => one !== history)) {
+      // The manual lets a scale-down leave one of several copies behind, and a problem already lists this one.
+      if (
+        missed.hasLostSlot &&
+        this.#spread.has(name) &&
+        own.length === 0 &&
+        this.#isReported(name)
+      )
+        continue;
       if (!missed.isReleased && !slot.mayLeave && !this.#wasUnknown(missed, task))
         this.#world.fail('data', `${text}, which are on ${this.#nodesOf(missed)}`);
       else if (slot.mayLeave && all.length === 1 && this.#wasLeftByDrain(missed))
@@ -444,7 +454,10 @@ export class SlotData {
     const spec = this.#world.store.get('service', task.serviceId)?.spec;
     const returns = task.slot === 1 && spec !== undefined && replicasOf(spec) === 0;
     const slots = this.#slots.get(slotKey(task));
-    for (const [name, { history }] of slots ?? []) if (history || !returns) slots?.delete(name);
+    for (const [name, { history }] of slots ?? []) {
+      if (history && replicasOf(spec)) history.hasLostSlot = true;
+      if (history || !returns) slots?.delete(name);
+    }
   }
 }
 
