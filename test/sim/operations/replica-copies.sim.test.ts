@@ -334,6 +334,25 @@ test('a scale-down during an update keeps the first replica with its copy', asyn
   t.deepEqual([site.nodes, site.problem], [[first], {}]);
 });
 
+test('a service that is created again ignores the copy of a replica that never started', async (t) => {
+  const site = await Site.open(2);
+  const { world } = site;
+  const spec = (name: string, replicas: number) =>
+    serviceSpec(name, 'web:1', { data: ['uploads'], replicas });
+  const remove = async (name: string) => {
+    await site.remove('service', site.service(name)?.id ?? '');
+    await world.run(3_000);
+  };
+  const usual = world.behaviorOf;
+  world.behaviorOf = (task) => ({ ...usual(task), pullMs: task.slot === 2 ? 60_000 : 400 });
+  const [home] = await site.start(spec('web', 2), 1);
+  t.is(site.copies.length, 2);
+  await remove('web');
+  t.deepEqual(await site.start(spec('site', 1)), [home]);
+  await remove('site');
+  t.deepEqual(await site.start(spec('web', 1)), [home]);
+});
+
 test('copies without records are recorded where they are, and nothing moves', async (t) => {
   const site = await Site.open();
   await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));

@@ -70,7 +70,21 @@ export function copyOf(
   const homeId = own ? undefined : homeOfSlot(view, service, slot, data.name);
   if (homeId !== undefined && isSpread(view, service))
     return copies.find(({ nodeId }) => nodeId === homeId);
-  return firstCopy(view, peers, copies) ?? joinedCopy(view, service, copies, homeId);
+  const first = firstCopy(view, peers, copies);
+  if (first !== undefined && !isLeftover(view, service, first)) return first;
+  const others = copies.filter((copy) => copy !== first);
+  return joinedCopy(view, service, others, homeId) ?? first;
+}
+
+/** Reports whether no task has started with a copy, and only slots that a service no longer has are bound to it. */
+function isLeftover(view: LocationView, service: Service, copy: VolumeLocation): boolean {
+  const isSurplus = (slot: number) =>
+    slot > (slotCount(service.spec) || Number.POSITIVE_INFINITY) &&
+    !hasWantedTask(view, service, slot);
+  return (
+    copy.start === CopyStart.REUSE &&
+    copy.bindings.every((one) => one.service === nameOf(service) && isSurplus(one.slot))
+  );
 }
 
 /**
