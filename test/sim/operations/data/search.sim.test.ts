@@ -24,6 +24,22 @@ test.serial(
   },
 );
 
+test.serial('the search draws crashes and reboots beside the other operations', async (t) => {
+  const missing = new Set([
+    'crashes',
+    'restart',
+    'admissions after a boot without a leader',
+    'statuses with several exits',
+    'copies handed over',
+    ...['a move', 'a restore', 'an update', 'a job'].map((what) => `reboots during ${what}`),
+  ]);
+  for (let seed = 1; seed <= 100 && missing.size > 0; seed++) {
+    const { world } = await runDataSeed(seed, undefined, { focus: { hasFaults: true } });
+    for (const event of Object.keys(world.journal.counts)) missing.delete(event);
+  }
+  t.deepEqual([...missing], []);
+});
+
 for (const fault of plantedBugs(FAULTS)) {
   test.serial(`the search finds the fault: ${fault.name}`, async (t) => {
     t.truthy(await findFault(fault));
