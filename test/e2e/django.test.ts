@@ -149,3 +149,32 @@ chore('all services wait for their host while it is stopped', async (t) => {
   await verify(t, cluster.host(3));
   t.is(await redis('get kept'), 'yes');
 });
+
+chore('the only host that is left restarts each process, and all after its reboot', async (t) => {
+  const last = cluster.host(3);
+  const alone = new Site(last.address, 'route');
+  const containers = async () => (await cluster.ok(last, 'ps -q')).split('\n').sort();
+  /** Waits until the site has finished one more upload, because a crash of Redis would lose its job. */
+  const serves = async (after: string) => {
+    const startMs = performance.now();
+    uploads.push(await until(`an upload after ${after}`, () => alone.upload(), 120_000));
+    t.log(`an upload succeeded ${Math.round(performance.now() - startMs)} ms after ${after}`);
+    const isComplete = async () => (await alone.missing(uploads)).length === 0;
+    await until(`all uploads after ${after}`, isComplete, 120_000);
+  };
+  const before = await containers();
+  for (const name of ['h1', 'h2']) await cluster.local('kill', '--host', name);
+  for (const service of SERVICES) {
+    const filter = `label=com.docker.swarm.service.name=django_${service}`;
+    for (const id of (await cluster.ok(last, `ps -q --filter ${filter}`)).trim().split('\n'))
+      await cluster.ok(last, `kill ${id}`);
+    await serves(`the crash of ${service}`);
+  }
+  await cluster.local('kill', '--host', last.name);
+  await Promise.all([cluster.local('start', '--host', last.name), serves('the reboot')]);
+  for (const name of ['h1', 'h2']) await cluster.local('start', '--host', name);
+  await cluster.ready(cluster.host(1), 3);
+  await until('the other hosts to serve', async () => (await site().missing(uploads)).length === 0);
+  await until('the same containers', async () => `${await containers()}` === `${before}`);
+  t.deepEqual([await site().missing(uploads), await redis('get kept')], [[], 'yes']);
+});
