@@ -1,7 +1,6 @@
 import type { Random } from './random.ts';
-import { shortHash } from './text/short-hash.ts';
 
-const ID_LENGTH = 25;
+export const ID_LENGTH = 25;
 const ID_PATTERN = /^[0-9a-z]{25}$/;
 /** Holds the bits of the ID being created. A view of each new array would make V8 move that array off the heap. */
 const idBytes = new Uint8Array(16);
@@ -15,12 +14,6 @@ export function newId(random: Random): string {
   idBytes.set(random.bytes(idBytes.length));
   const value = (idView.getBigUint64(0) << 64n) | idView.getBigUint64(8);
   return value.toString(36).padStart(ID_LENGTH, '0');
-}
-
-/** Returns an ID that depends only on `seed`, for an object that every replica of the store creates by itself. */
-export function derivedId(seed: string): string {
-  const hex = [1, 2, 3, 4].map((part) => shortHash(`${part} ${seed} ${part}`)).join('');
-  return BigInt(`0x${hex}`).toString(36).padStart(ID_LENGTH, '0');
 }
 
 /** Returns a new ID that starts with a letter, as some storage systems require of the names of volumes and snapshots. */

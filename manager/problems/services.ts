@@ -44,6 +44,7 @@ import { groupNotSpread } from './groups.ts';
 import { portConflict } from './host-ports.ts';
 import { dataIncomplete } from './incomplete-data.ts';
 import { tasksKilled } from './killed-tasks.ts';
+import { filesLeftBehind } from './left-files.ts';
 import { nameNotFound } from './lookups.ts';
 import { memoryLimitReached } from './memory.ts';
 import { imageFindings } from './newer-images.ts';
@@ -81,6 +82,7 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     ),
     'data-incomplete': dataIncomplete(facts, service, tasks),
     'data-left-behind': dataLeftBehind(view, service),
+    'files-left-behind': filesLeftBehind(facts, tasks),
     'copies-separate': copiesSeparate(view, service),
     'group-not-spread': groupNotSpread(facts, service),
     'backup-missing': isPreview(view, stack) ? {} : backupMissing(facts, service),

@@ -1,9 +1,10 @@
 // A task that restarts in place keeps its id. Each of its earlier runs becomes a task of its own in the slot's history,
 // so that readers see the same as if the leader had replaced the task.
 import { type Task, TaskState, type TaskStatus } from '../../shared/gen/shoal/v1/objects.ts';
-import { derivedId } from '../../shared/ids.ts';
+import { ID_LENGTH } from '../../shared/ids.ts';
 import { awaitsRestart, restartsOf } from '../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { shortHash } from '../../shared/text/short-hash.ts';
 import { statusMovesForward } from './task-rules.ts';
 
 /** The store index and the time of a transaction. */
@@ -37,7 +38,7 @@ export function tasksAfterStatus(task: Task, report: TaskStatus, { index, atMs }
       exit,
     ),
   );
-  const delayMs = status.restartDelayMs ?? 0;
+  const delayMs = status.state === TaskState.READY ? (status.restartDelayMs ?? 0) : 0;
   const startNotBeforeMs = delayMs > 0 ? atMs + delayMs : 0;
   return [...records, { ...task, status, startNotBeforeMs, meta: { ...meta, createdAtMs: atMs } }];
 }
@@ -66,7 +67,14 @@ function recordOf(task: Task, exit: TaskStatus): Task {
     localVolumes: undefined,
     fallbackFor: undefined,
     restartRequest: undefined,
+    wasGivenUp: undefined,
     stopReason: undefined,
     stopCode: undefined,
   };
+}
+
+/** Returns an ID that depends only on `seed`, because every replica of the store creates the record by itself. */
+function derivedId(seed: string): string {
+  const hex = [1, 2, 3, 4].map((part) => shortHash(`${part} ${seed} ${part}`)).join('');
+  return BigInt(`0x${hex}`).toString(36).padStart(ID_LENGTH, '0');
 }

@@ -218,6 +218,14 @@ const TABLE = {
     delayMs: 0,
     remedy: 'choose a copy with "shoal volume use VOLUME NODE"',
   },
+  'files-left-behind': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      'A task was replaced while its node was down, and the node has returned with [files that the task had written outside its volumes](../guides/restarts.md#files-outside-of-volumes). Shoal keeps the old container for a day. The problem then ends.',
+    delayMs: 0,
+    remedy: 'copy the files with "shoal cp TASK:PATH .", and mount a volume for them',
+  },
   'copies-separate': {
     subject: 'service',
     severity: 'warning',

@@ -15,6 +15,7 @@ import { TASK_ID_LABEL } from '../../../shared/labels/names.ts';
 import type { Log } from '../../../shared/log.ts';
 import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
+import { isBetweenRuns } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
 import type { LocalTask } from '../../api/engine/types.ts';
@@ -553,7 +554,8 @@ export class TaskManager {
         network: (id) => this.#set.network(id),
         hasBackend: (serviceId) => this.#set.hasBackend(serviceId),
         report: (id, status) => {
-          if (isTerminal(status.state)) this.#driverSecrets.release(id);
+          if (isTerminal(status.state) || isBetweenRuns({ status }))
+            this.#driverSecrets.release(id);
           this.#reported.set(id, status);
           this.#report(task, status);
         },

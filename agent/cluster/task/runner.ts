@@ -285,7 +285,7 @@ export class TaskRunner {
       !adopted.state.isHostShutdown;
     if (isWanted && canBeDamaged && runs.allowsRestart(cause)) {
       this.#report({ ...last, state: TaskState.FAILED, error: NOT_ON_DISK });
-    } else if (isWanted && runs.endRun(this.#statusOf(last), cause)) {
+    } else if (isWanted && runs.endRun(this.#statusOf(exitOfRun(last, cause)), cause)) {
       this.#state = { phase: 'restarting' };
       this.#existing = undefined;
       this.#process = undefined;
@@ -342,6 +342,14 @@ export class TaskRunner {
     await Promise.all([container.attachEarly(), runs.untilDue(signal)]);
     signal.throwIfAborted();
     await container.prepareRestart(onSlow);
+  }
+
+  /** Reports the files of a task that the managers have replaced while this node was down. */
+  async #reportLeftFiles(): Promise<void> {
+    const last = this.#lastReport?.status;
+    if (!this.#task.wasGivenUp || last === undefined || this.#container.id === undefined) return;
+    if (await this.#searchFiles(this.#removal.signal))
+      this.#deps.report(this.#task.id, { ...last, hasFiles: true });
   }
 
   /** A task that has never been ready has written nothing that a new container would not write again. */
@@ -415,6 +423,7 @@ export class TaskRunner {
         await container.detach();
         return DONE;
       case 'retained':
+        void this.#reportLeftFiles();
         await aborted(this.#removal.signal);
         return DONE;
       case 'removing':
@@ -598,6 +607,13 @@ export class TaskRunner {
         state === TaskState.RUNNING && { closedTargets: finding.closed }),
     };
   }
+}
+
+/** A power loss is no failure of a task that starts again. */
+function exitOfRun(last: Report, cause: RunEnd['cause']): Report {
+  if (cause !== 'host') return last;
+  const { error: _, ...exit } = last;
+  return { ...exit, state: TaskState.SHUTDOWN, message: { code: 'host-shutdown' } };
 }
 
 function failedResult(error: unknown): Result {

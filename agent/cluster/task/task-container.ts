@@ -139,6 +139,8 @@ export interface VolumeSource extends AnonymousVolumes {
 }
 
 const RETRY_DELAYS = { firstMs: 200, lastMs: 10_000 };
+/** How long the restart after a crash waits for the secrets of drivers. */
+const REFRESH_MS = 2_000;
 
 /** Acquires and releases the resources of one task, which are its container, network attachments and volumes. */
 export class TaskContainer {
@@ -161,6 +163,8 @@ export class TaskContainer {
   #bootId: string | undefined;
   /** The attachment for the next run. `networking` is undefined for a task without a namespace of its own. */
   #next: Readonly<{ networking: TaskNetworking | undefined }> | undefined;
+  /** The version of the task for which the container's secrets were fetched. */
+  #secretsVersion: number;
   /** The settings of the next run. */
   #change: ContainerChange | undefined;
 
@@ -175,6 +179,7 @@ export class TaskContainer {
     this.#task = task;
     this.#stop = stop;
     this.#adopted = existing?.config;
+    this.#secretsVersion = task().specVersion;
     this.#bootId = existing?.config.bootId ?? deps.bootId;
     if (existing === undefined) return;
     const { config, state } = existing;
@@ -337,6 +342,7 @@ export class TaskContainer {
         this.#retry(() => this.#attachAgain(), note),
       );
       if (this.isFromEarlierBoot) await this.#restoreFiles(config, steps);
+      else await this.#refreshSecrets(config, steps);
       await this.#clusterVolumes(config.id, steps);
       await deps.driverTasks?.prepare(this.#task(), config);
       const own = networkSettings(await this.#networkInputs(config.id, networking));
@@ -507,6 +513,36 @@ export class TaskContainer {
     this.#bootId = bootId;
   }
 
+  /**
+   * Fetches the secrets of drivers again, as a new task would. After a crash, the container keeps its values if that
+   * fails. After `shoal restart`, which changes the task's version, the start waits for the new ones.
+   */
+  async #refreshSecrets(config: ContainerConfig, steps: Preparation): Promise<void> {
+    const { runtime, secret, clock, log } = this.#deps;
+    const task = this.#task();
+    const references = task.spec?.container?.secrets ?? [];
+    if (!references.some(({ secretId }) => secret(secretId)?.spec?.driver)) return;
+    const isRequired = task.specVersion !== this.#secretsVersion;
+    const late = new AbortController();
+    const timer = isRequired ? undefined : clock.after(REFRESH_MS, () => late.abort());
+    try {
+      const signal = AbortSignal.any([this.#stop, late.signal]);
+      const contents = await steps.during('fetching secrets and configs', (note) =>
+        this.#files(note, isInMemory(task, config), signal),
+      );
+      await runtime.restoreSecrets(config.id, memoryFiles(task, config, contents, secret).data);
+      this.#secretsVersion = task.specVersion;
+    } catch (error) {
+      if (isRequired || this.#stop.aborted) throw error;
+      log.warn('cannot fetch the secrets of a task again', {
+        task: task.id,
+        error: messageOf(error),
+      });
+    } finally {
+      timer?.cancel();
+    }
+  }
+
   async #networkInputs(containerId: string, wiring: TaskNetworking | undefined) {
     const { host, network, hostNames } = this.#deps;
     const networkName = (id: string) => network(id)?.spec?.name ?? id;
@@ -586,21 +622,25 @@ export class TaskContainer {
     return { config: { ...packed, files, mounts: [...packed.mounts, ...mounts] }, contents };
   }
 
-  #files(note: Note, isNeeded?: readonly boolean[]): Promise<FileContent[]> {
+  #files(note: Note, isNeeded?: readonly boolean[], signal = this.#stop): Promise<FileContent[]> {
     const deps = this.#deps;
     // Keep fetched secrets across retries, because a secret driver can issue new credentials for each request.
     const fetched = new Map<string, Secret>();
     const secret = (id: string) => fetched.get(id) ?? deps.secret(id);
-    return this.#retry(async () => {
-      for (const { secretId, secretName } of this.#task().spec?.container?.secrets ?? []) {
-        const known = secret(secretId);
-        const spec = specOf('secret', secretName, known);
-        if (!known?.spec?.driver || fetched.has(secretId)) continue;
-        const data = await deps.driverSecrets.get(this.#task(), secretId, this.#stop);
-        fetched.set(secretId, { ...known, spec: { ...spec, data } });
-      }
-      return fileContents(this.#task(), deps.host, { secret, config: deps.config }, isNeeded);
-    }, note);
+    return this.#retry(
+      async () => {
+        for (const { secretId, secretName } of this.#task().spec?.container?.secrets ?? []) {
+          const known = secret(secretId);
+          const spec = specOf('secret', secretName, known);
+          if (!known?.spec?.driver || fetched.has(secretId)) continue;
+          const data = await deps.driverSecrets.get(this.#task(), secretId, signal);
+          fetched.set(secretId, { ...known, spec: { ...spec, data } });
+        }
+        return fileContents(this.#task(), deps.host, { secret, config: deps.config }, isNeeded);
+      },
+      note,
+      signal,
+    );
   }
 
   /**

@@ -79,11 +79,12 @@ export class TaskRuns {
   }
 
   /** The fields that every status of the current run has. */
-  get statusFields(): Pick<TaskStatus, 'restarts' | 'exits' | 'isExhausted'> {
+  get statusFields(): Pick<TaskStatus, 'restarts' | 'exits' | 'isExhausted' | 'restartDelayMs'> {
     const { restarts } = this;
     const statuses = exitsOf(this.#record);
     return {
       ...(restarts > 0 && { restarts }),
+      ...(this.#record.wait?.delayMs && { restartDelayMs: this.#record.wait.delayMs }),
       ...(statuses.length > 0 && { exits: { statuses } }),
       ...(this.#record.end === 'exhausted' && { isExhausted: true }),
     };

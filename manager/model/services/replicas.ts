@@ -1,7 +1,7 @@
 // Reads replicas from the store.
 import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
-import { isJob, shownDesiredState } from '../../../shared/model/jobs/jobs.ts';
+import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { isDown } from '../../../shared/model/node/down.ts';
 import { type Replica, replicasIn } from '../../../shared/model/replica/replica.ts';
 import { hasClients, type TaskFacts } from '../../../shared/model/replica/task.ts';
@@ -13,6 +13,7 @@ import {
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { awaitsResponse } from '../../../shared/model/service/readiness.ts';
 import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
+import { shownDesiredState } from '../../../shared/model/service/shown-state.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted, taskStateName } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';

@@ -1,11 +1,15 @@
-import type { Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  type Service,
+  type Task,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import type { ReadView } from '../../store/types.ts';
-import { hasStarted } from '../volumes/locations/volume-set.ts';
 
 /** Reports whether the nodes restart a service's replicas. A manager with version 0.7.0 would ignore their reports. */
 export function restartsOnNode({ format }: Pick<ReadView, 'format'>, { spec }: Service): boolean {
@@ -14,8 +18,10 @@ export function restartsOnNode({ format }: Pick<ReadView, 'format'>, { spec }: S
 
 /** Reports whether a task's node would restart the task's container on request. */
 export function acceptsRestartRequest(task: Task, node: Node | undefined): boolean {
+  const { status } = task;
+  const hasStarted = restartsOf(status) > 0 || (status?.state ?? 0) >= TaskState.STARTING;
   const isSupported = supports(node?.description?.features, 'restart-in-place');
-  return task.restartsInPlace === true && isOnNode(task) && hasStarted(task) && isSupported;
+  return task.restartsInPlace === true && isOnNode(task) && hasStarted && isSupported;
 }
 
 /** Returns the task with a request to restart it. It gets no traffic from then on. */

@@ -281,6 +281,7 @@ function changesOf({ task, stored, removed }: Entry): StoreAction[] {
     task.serviceLabels !== stored.serviceLabels ||
     task.ports !== stored.ports ||
     task.restartsInPlace !== stored.restartsInPlace ||
+    task.wasGivenUp !== stored.wasGivenUp ||
     task.restartRequest !== stored.restartRequest
   )
     return [updateAction('task', task)];

@@ -18,13 +18,12 @@ import { isReplicatedService } from '../../model/volumes/reboot.ts';
 import { hasWrittenData } from '../../model/volumes/task-data.ts';
 import { hasSuccessorNode } from '../../safety/working-copy.ts';
 import type { ReadView } from '../../store/types.ts';
-import { FAILURES_TO_AVOID } from '../scheduler/spread.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import type { Entry, ServiceDraft } from './draft.ts';
 import { localTie } from './volumes.ts';
 
-/** A task that fails on every node is moved at most this often in a period. */
-const FAILURE_MOVES = { maxCount: 2, periodMs: 3_600_000 };
+/** A failing task moves after `minRestarts`. One that fails on every node moves at most `maxCount` times in a period. */
+const FAILURE_MOVES = { minRestarts: 5, maxCount: 2, periodMs: 3_600_000 };
 /** How long a task with files outside its mounts waits for a node that has announced its shutdown. */
 const SHUTDOWN_WAIT_MS = 5 * 60_000;
 
@@ -87,7 +86,7 @@ export function failureMoveOf(
   const node = nodeOf(context, task);
   if (!isBetweenRuns(task) || task.status?.hasFiles !== false || node === undefined)
     return undefined;
-  if (restartsOf(task.status) < FAILURES_TO_AVOID || !isReplicatedService(service))
+  if (restartsOf(task.status) < FAILURE_MOVES.minRestarts || !isReplicatedService(service))
     return undefined;
   const { count = 0, atMs = 0 } = task.failureMoves ?? {};
   const recent = nowMs - cluster.adjust(atMs) < FAILURE_MOVES.periodMs ? count : 0;

@@ -3,6 +3,7 @@ import { jobIterationOf } from '../../../shared/model/jobs/jobs.ts';
 import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
+import { leftFilesUntilMs } from '../../model/services/left-files.ts';
 import { isAwaitedWriter } from '../../safety/writers.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
@@ -60,7 +61,9 @@ export function reapSlot(
     const surplus = limit >= 0 && kept > limit;
     const ended =
       isTerminal(observed(entry)) && !isWanted(entry.task.desiredState) && !isResult(draft, entry);
-    if (neverRan || (surplus && ended)) draft.remove(entry);
+    const keptUntilMs = surplus ? leftFilesUntilMs(entry.task) : 0;
+    if (keptUntilMs > context.nowMs) draft.wakeAt(keptUntilMs);
+    else if (neverRan || (surplus && ended)) draft.remove(entry);
   }
 }
 

@@ -176,6 +176,7 @@ function moveAway(
     return;
   }
   const cause = evictionCause(draft, slot, [entry], evictionReason, context);
+  if (evictionReason === 'down' && task.restartsInPlace) entry.task = { ...task, wasGivenUp: true };
   if (cause !== undefined) stopAndReplace(draft, service, slot, entry, cause, context);
 }
 

@@ -1,6 +1,4 @@
 import type { Service, ServiceSpec, Task } from '../../gen/shoal/v1/objects.ts';
-import { TaskState } from '../../gen/shoal/v1/objects.ts';
-import { isBetweenRuns } from '../service/restart-policy.ts';
 
 /** Reports whether a service is a job, whose tasks run to completion. */
 export function isJob(spec: Pick<ServiceSpec, 'mode'> | undefined): boolean {
@@ -21,21 +19,6 @@ export function runsToCompletion({
   preStart,
 }: Pick<Task, 'jobIteration' | 'preStart'>): boolean {
   return (jobIteration ?? preStart) !== undefined;
-}
-
-/**
- * Returns the desired state as Docker reports it, which is COMPLETE for the task of a job or of a `pre_start` step.
- * While the task has work to do, the stored state is RUNNING, so that nodes treat it like any other task.
- */
-export function shownDesiredState(
-  task: Pick<Task, 'desiredState' | 'jobIteration' | 'preStart' | 'status'>,
-): TaskState {
-  const { desiredState } = task;
-  // Swarm's replacement of a failed task has this state during its restart delay.
-  if (desiredState === TaskState.RUNNING && isBetweenRuns(task)) return TaskState.READY;
-  return runsToCompletion(task) && desiredState === TaskState.RUNNING
-    ? TaskState.COMPLETE
-    : desiredState;
 }
 
 /** Returns the slot number as Docker reports it. Slots start at 1 for services and at 0 for jobs. */

@@ -217,6 +217,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'maintenance-stalled': plan('reboot', 'paused'),
   'data-unavailable': 'real hosts',
   'data-left-behind': 'real hosts',
+  'files-left-behind': { notRun: 'The remedy saves the files, and the problem ends by itself.' },
   'copies-separate': {
     notRun: 'It needs the copies of an earlier release. data.test.ts applies its commands.',
   },

@@ -7,7 +7,8 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Codec } from '../../../../shared/json/codec.ts';
 import { words } from '../../../../shared/json/codec.ts';
-import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
+import { shownSlot } from '../../../../shared/model/jobs/jobs.ts';
+import { shownDesiredState } from '../../../../shared/model/service/shown-state.ts';
 import { shownTaskSpec } from '../../../../shared/model/service/task-defaults.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { leftDataText } from '../../../../shared/model/volume/left-data.ts';

@@ -5,9 +5,10 @@ import {
   type Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { jobIterationOf, shownDesiredState } from '../../../../shared/model/jobs/jobs.ts';
+import { jobIterationOf } from '../../../../shared/model/jobs/jobs.ts';
 import { isAttachment } from '../../../../shared/model/network/attachment.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { shownDesiredState } from '../../../../shared/model/service/shown-state.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
 import { displayName, type Kind } from '../../../model/find.ts';

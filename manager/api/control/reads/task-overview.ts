@@ -12,8 +12,9 @@ import type {
   GetTaskSummaryResponse,
 } from '../../../../shared/gen/shoal/v1/control.ts';
 import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { shownDesiredState, shownSlot } from '../../../../shared/model/jobs/jobs.ts';
+import { shownSlot } from '../../../../shared/model/jobs/jobs.ts';
 import { isEnded } from '../../../../shared/model/replica/task.ts';
+import { shownDesiredState } from '../../../../shared/model/service/shown-state.ts';
 import { taskStateName } from '../../../../shared/model/service/task-state.ts';
 import { invalid } from '../../../model/errors.ts';
 import { isDown } from '../../../model/nodes/node-state.ts';

@@ -12,9 +12,9 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../../shared/ids.ts';
-import { shownDesiredState } from '../../../../shared/model/jobs/jobs.ts';
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
 import { replicasOf } from '../../../../shared/model/service/replicas.ts';
+import { shownDesiredState } from '../../../../shared/model/service/shown-state.ts';
 import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { newestFirst } from '../../../../shared/model/service/task-order.ts';
 import { isOnNode, isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';

@@ -328,7 +328,7 @@ export interface TaskStatus {
     | undefined;
   /**
    * Whether the container has data outside its mounts, which a new task would lack. The node checks that only when a
-   * task keeps failing, and when its host shuts down.
+   * task keeps failing, when its host shuts down, and after the end of a task with `was_given_up`.
    */
   hasFiles?:
     | boolean
@@ -337,7 +337,7 @@ export interface TaskStatus {
   isExhausted?:
     | boolean
     | undefined;
-  /** In the status READY of a later run, the time between the last exit and the next start. */
+  /** In a later run, the time between the last exit and the next start. */
   restartDelayMs?: number | undefined;
 }
 
@@ -468,6 +468,10 @@ export interface Task {
   /** Set if the task replaces one that kept failing on another node. */
   failureMoves?:
     | FailureMoves
+    | undefined;
+  /** Set if a task that restarts in place was stopped because its node was down. The node then reports `has_files`. */
+  wasGivenUp?:
+    | boolean
     | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
@@ -4229,6 +4233,7 @@ function createBaseTask(): Task {
     restartRequest: undefined,
     exitOf: undefined,
     failureMoves: undefined,
+    wasGivenUp: undefined,
     volumes: undefined,
     localVolumes: undefined,
   };
@@ -4319,6 +4324,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.failureMoves !== undefined) {
       FailureMoves.encode(message.failureMoves, writer.uint32(218).fork()).join();
+    }
+    if (message.wasGivenUp !== undefined) {
+      writer.uint32(224).bool(message.wasGivenUp);
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -4569,6 +4577,14 @@ export const Task: MessageFns<Task> = {
             message.failureMoves = FailureMoves.decode(reader, reader.uint32());
             continue;
           }
+          case 28: {
+            if (tag !== 224) {
+              break;
+            }
+
+            message.wasGivenUp = reader.bool();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -4650,6 +4666,7 @@ export const Task: MessageFns<Task> = {
     message.failureMoves = (object.failureMoves !== undefined && object.failureMoves !== null)
       ? FailureMoves.fromPartial(object.failureMoves)
       : undefined;
+    message.wasGivenUp = object.wasGivenUp ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;

@@ -61,6 +61,7 @@ test('a crashed task starts the same container again, in a new network namespace
   await crash(3);
   t.deepEqual(taskReason(reports[0]), { code: 'restarting', seconds: 0.1 });
   t.like(reports[0]?.exits?.statuses, [{ state: TaskState.FAILED, container: { exitCode: 3 } }]);
+  t.is(reports[0]?.restartDelayMs, 100);
   t.deepEqual(seen(), ['1 ready']);
   t.deepEqual(dataPlane.log, ['attach', 'detach', 'attach']);
   t.is((await runtime.get(ID))?.config.runs?.restarts, 1);
@@ -203,6 +204,7 @@ test('after a power loss, a task waits for its admission and for its secrets', a
   await adopt(next, 137);
   await wait(60_000);
   t.deepEqual(taskReason(reports.at(-1)), { code: 'restarting', seconds: 0 });
+  t.like(reports.at(-1)?.exits?.statuses, [{ state: TaskState.SHUTDOWN, err: '' }]);
   admission.resolve('confirmed');
   await settle();
   t.regex(reports.at(-1)?.err ?? '', /secret s has not been delivered/);
@@ -238,4 +240,43 @@ test('a task reports its files from its third failure, and when its host shuts d
   t.true(await runner().reportHostShutdown(new AbortController().signal));
   t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true, hasFiles: true });
   t.is(taskReason(reports.at(-1))?.code, 'host-shutdown');
+});
+
+test('a task that was replaced while its node was down reports the files of its container', async (t) => {
+  for (const wasGivenUp of [true, false]) {
+    const { update, crash, reports } = await running({}, { hasFiles: async () => true });
+    await update({ desiredState: TaskState.SHUTDOWN, wasGivenUp });
+    await crash(0);
+    t.like(reports.at(-1), { state: TaskState.SHUTDOWN, hasFiles: wasGivenUp || undefined });
+  }
+});
+
+test('a restart fetches the secrets of drivers again, and only a crash goes without them', async (t) => {
+  const secret = Secret.fromPartial({ id: 's', spec: { driver: { name: 'vault' } } });
+  const container = { image: 'web:1', secrets: [{ secretId: 's', secretName: 's' }] };
+  let value: string | undefined = 'first';
+  const get = async () => {
+    if (value === undefined) throw new ShoalError('unavailable', 'no manager is available');
+    return Buffer.from(value);
+  };
+  const { crash, wait, update, task, runtime } = await running(
+    { spec: { container } },
+    { secret: () => secret, driverSecrets: { get } },
+  );
+  const callsWithin = async (durationMs: number) => {
+    for (let waitedMs = 0; waitedMs < durationMs; waitedMs += 500) await wait(500);
+    return runtime.log.splice(0).filter((call) => /^(start|restore)/.test(call));
+  };
+  value = 'second';
+  await crash();
+  t.deepEqual(await callsWithin(500), ['restore second', 'start']);
+  value = undefined;
+  await crash();
+  t.deepEqual(await callsWithin(4_000), ['start']);
+  const restartRequest = { restarts: 3, isHeld: false };
+  await update({ restartRequest, specVersion: task.specVersion + 1 });
+  await crash(0);
+  t.deepEqual(await callsWithin(10_000), []);
+  value = 'third';
+  t.deepEqual(await callsWithin(11_000), ['restore third', 'start']);
 });

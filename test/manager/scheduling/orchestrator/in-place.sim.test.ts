@@ -3,6 +3,8 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { endpointOf } from '../../../../manager/model/nodes/items.ts';
+import type { Facts } from '../../../../manager/problems/finding.ts';
+import { filesLeftBehind } from '../../../../manager/problems/left-files.ts';
 import { taskStatusAction, updateAction } from '../../../../manager/store/tables.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import {
@@ -20,6 +22,7 @@ import { isWanted } from '../../../../shared/model/service/task-state.ts';
 import { messageFields } from '../../../../shared/reasons/write.ts';
 import { SimulatedCluster } from '../../../support/leader.ts';
 import { serviceFixture, taskSpecFixture } from '../../../support/objects.ts';
+import { partialFake } from '../../../support/partial-fake.ts';
 
 const { FAILED, READY, RUNNING, SHUTDOWN } = TaskState;
 const COMPOSE = { [LIFECYCLE_LABEL]: 'compose' };
@@ -253,4 +256,23 @@ test('a drain ends the wait for a host that has shut down', async (t) => {
   }));
   await cluster.run(1_000);
   t.false(isKept());
+});
+
+test('a replaced task stays in the history for a day if its node returns with its files', async (t) => {
+  const { cluster, store, first, report, crash } = await start(t);
+  const lost = first();
+  await cluster.down(lost.nodeId);
+  await cluster.run(1_000);
+  t.like(store.get('task', lost.id), { wasGivenUp: true, desiredState: SHUTDOWN });
+  await report(lost, { state: SHUTDOWN, hasFiles: true });
+  for (let count = 0; count < 6; count++) await crash();
+  const problemOf = () =>
+    filesLeftBehind(
+      partialFake<Facts>({ view: store, nowMs: cluster.nowMs }),
+      cluster.tasks(lost.serviceId),
+    );
+  t.regex(problemOf().remedy ?? '', new RegExp(`"shoal cp ${lost.id}:PATH \\."`));
+  await cluster.fixture.clock.advance(24 * 3_600_000);
+  await cluster.run(100);
+  t.deepEqual([store.get('task', lost.id), problemOf()], [undefined, {}]);
 });
