@@ -4,15 +4,22 @@ import { leftFilesUntilMs } from '../model/services/left-files.ts';
 import { hostnameOf } from '../model/volumes/claims.ts';
 import type { Facts, Finding } from './finding.ts';
 
-/** Detects a task that was replaced while its node was down, and whose container has data outside its mounts. */
+const MAX_NAMED = 10;
+
+/** Detects the tasks that were replaced without a command, and whose containers have data outside their mounts. */
 export function filesLeftBehind({ view, nowMs }: Facts, tasks: readonly Task[]): Finding {
-  const [task] = tasks
+  const left = tasks
     .filter((one) => leftFilesUntilMs(one) > nowMs)
-    .sort((a, b) => (a.id < b.id ? -1 : 1));
-  if (task === undefined) return {};
+    .sort((a, b) => leftFilesUntilMs(b) - leftFilesUntilMs(a) || (a.id < b.id ? -1 : 1))
+    .slice(0, MAX_NAMED);
+  const [newest] = left;
+  if (newest === undefined) return {};
+  const names = left.map(
+    (one) => `${slotName(one)} on ${hostnameOf(view, one.nodeId)} (task ${one.id})`,
+  );
   return {
-    cause: `${slotName(task)} was replaced while ${hostnameOf(view, task.nodeId)} was down, and runs without the files that it had written there outside its volumes`,
-    remedy: `copy the files that you need within a day, with "shoal cp ${task.id}:PATH .", and mount a volume for them`,
-    recheckAtMs: leftFilesUntilMs(task),
+    cause: `files outside of volumes have stayed in the replaced ${left.length === 1 ? 'container' : 'containers'} of ${names.join(', ')}`,
+    remedy: `copy the files that you need within a day, with "shoal cp ${newest.id}:PATH .", and mount a volume for them`,
+    recheckAtMs: Math.min(...left.map(leftFilesUntilMs)),
   };
 }

@@ -222,7 +222,7 @@ const TABLE = {
     subject: 'service',
     severity: 'warning',
     condition:
-      'A task was replaced while its node was down, and the node has returned with [files that the task had written outside its volumes](../guides/restarts.md#files-outside-of-volumes). Shoal keeps the old container for a day. The problem then ends.',
+      'A task has left [files outside of its volumes](../guides/restarts.md#files-outside-of-volumes) in its container. It was replaced because its node was down, or in order to run beside a volume on another node. Shoal keeps the old container for a day. The problem then ends.',
     delayMs: 0,
     remedy: 'copy the files with "shoal cp TASK:PATH .", and mount a volume for them',
   },

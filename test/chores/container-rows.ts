@@ -1,6 +1,7 @@
 // Decides which rows outside of mounts a replica in Shoal is allowed to lose. This file imports no product code.
 
 import type { Finding, Replica, Situation } from './judge.ts';
+import { PLACES } from './places.ts';
 import { CONTAINER_FILES } from './project.ts';
 
 /** A row in the writable layer of a container. `number` is the slot of Shoal's replica, and `host` is the host of its container. */
@@ -13,7 +14,8 @@ export type Deletions = Readonly<{
   scaledDown: readonly string[];
 }>;
 
-type Facts = Pick<Situation, 'compose' | 'shoal' | 'away' | 'containerRows' | 'deletions'>;
+type Facts = Pick<Situation, 'compose' | 'shoal' | 'away' | 'containerRows' | 'deletions'> &
+  Partial<Pick<Situation, 'project' | 'alerts'>>;
 
 /** Returns a finding for each row that Shoal has lost without permission. */
 export function lostContainerRows(facts: Facts): Finding[] {
@@ -27,7 +29,8 @@ export function lostContainerRows(facts: Facts): Finding[] {
     const isInCompose = facts.compose[service]?.some((one) => has(one, row));
     const how = isInCompose ? 'cannot read' : 'has lost, without a confirmation,';
     const text = `${name} on ${replica.running.host} ${how} ${row} in ${CONTAINER_FILES.target} (container)`;
-    return [{ text, isFinal: true }];
+    // The alert about the files follows the replacement.
+    return [{ text, isFinal: !canJoinLate(facts, written) }];
   });
 }
 
@@ -56,9 +59,23 @@ function mayLose(facts: Facts, written: ContainerRow): boolean {
   const replica = replicaOf(facts, written);
   if (deletions?.confirmed.includes(written.service)) return true;
   if (replica === undefined) return deletions?.scaledDown.includes(written.service) ?? false;
+  if (canJoinLate(facts, written) && isReported(facts, written)) return true;
   if (away?.host !== written.host || away.reboot !== undefined) return false;
   // A task that waits for a failed host keeps its container.
   return away.absence === 'drained' || replica.running !== undefined;
+}
+
+/** Reports whether a replica has to move to another host when another replica first writes to storage that they share. */
+function canJoinLate({ project }: Facts, { service }: ContainerRow): boolean {
+  const mounts = project?.services.find(({ name }) => name === service)?.mounts ?? [];
+  return mounts.some(({ place }) => PLACES[place].isSharedLate);
+}
+
+function isReported({ alerts = [] }: Facts, { service, number, host }: ContainerRow): boolean {
+  return alerts.some(
+    ({ kind, cause }) =>
+      kind === 'files-left-behind' && cause.includes(`_${service}.${number} on ${host} `),
+  );
 }
 
 function replicaOf({ shoal }: Facts, { service, number }: ContainerRow): Replica | undefined {

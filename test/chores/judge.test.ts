@@ -202,6 +202,22 @@ for (const [when, more, replica, isAllowed] of CONTAINER_LOSSES) {
   });
 }
 
+test('a replica that joins a filled bind can lose the rows in its container only if status reports them', (t) => {
+  const alerts = [
+    { kind: 'files-left-behind', cause: `the container of shop_web.1 on ${ROW.host} (task a)` },
+  ];
+  const remaining = (place: PlaceName, more: Partial<Situation>) =>
+    remainingContainerRows({
+      project: projectOf(service('web', 1, mount(place))),
+      compose: BEFORE,
+      shoal: { web: [withFiles(1, 'h2')] },
+      containerRows: [ROW],
+      ...more,
+    });
+  t.deepEqual(remaining('filledBind', { alerts }), []);
+  t.deepEqual([remaining('filledBind', {}), remaining('named', { alerts })], [[ROW], [ROW]]);
+});
+
 test('a task that waits during an outage must keep the rows in its container', (t) => {
   const facts = { compose: BEFORE, shoal: { web: [waiting(1)] }, containerRows: [ROW] };
   t.deepEqual(remainingContainerRows({ ...facts, ...awayFor('down') }), [ROW]);

@@ -36,6 +36,7 @@ export class Session {
   #compose: Observation = {};
   #shoal: Observation = {};
   #containerRows: ContainerRow[] = [];
+  #alerts: Situation['alerts'] = [];
   /** Applies until the first check after a command has passed. */
   #deletions: Deletions | undefined;
   /** The root directories of the processes that a crash or a restart must have ended. */
@@ -213,6 +214,8 @@ export class Session {
 
   #facts(away: Situation['away']) {
     return {
+      project: this.#project,
+      alerts: this.#alerts,
       compose: this.#compose,
       shoal: this.#shoal,
       containerRows: this.#containerRows,
@@ -230,14 +233,12 @@ export class Session {
     ]);
     this.#compose = compose;
     this.#shoal = shoal;
+    this.#alerts = alerts;
     const unrestarted = [compose, shoal]
       .flatMap((one) => Object.entries(one))
       .filter(([, replicas]) => replicas.some(({ root = '' }) => this.#ended.has(root)))
       .map(([service]) => ({ text: `${service} still has an old process`, isFinal: false }));
-    return [
-      ...unrestarted,
-      ...judge({ ...this.#facts(away), project, alerts, written: this.#written }),
-    ];
+    return [...unrestarted, ...judge({ ...this.#facts(away), written: this.#written })];
   }
 
   #notePlacement(): void {

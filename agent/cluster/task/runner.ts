@@ -344,7 +344,7 @@ export class TaskRunner {
     await container.prepareRestart(onSlow);
   }
 
-  /** Reports the files of a task that the managers have replaced while this node was down. */
+  /** Reports the files of a task that the managers have replaced without a command. */
   async #reportLeftFiles(): Promise<void> {
     const last = this.#lastReport?.status;
     if (!this.#task.wasGivenUp || last === undefined || this.#container.id === undefined) return;

@@ -3,7 +3,7 @@ import { isTerminal } from '../../../shared/model/service/task-state.ts';
 
 const KEPT_MS = 24 * 3_600_000;
 
-/** Returns until when a task that was replaced during an outage stays in the history for its container's files, or 0. */
+/** Returns until when a task that was replaced without a command stays in the history for its container's files, or 0. */
 export function leftFilesUntilMs({ wasGivenUp, status, meta }: Task): number {
   const hasFiles = wasGivenUp && status?.hasFiles && isTerminal(status.state);
   return hasFiles ? (meta?.updatedAtMs ?? 0) + KEPT_MS : 0;

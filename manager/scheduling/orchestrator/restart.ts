@@ -176,7 +176,11 @@ function moveAway(
     return;
   }
   const cause = evictionCause(draft, slot, [entry], evictionReason, context);
-  if (evictionReason === 'down' && task.restartsInPlace) entry.task = { ...task, wasGivenUp: true };
+  // A drain has already listed the files that its tasks lose.
+  const node = nodeOf(context, task);
+  const isUnasked =
+    evictionReason === 'down' || (evictionReason === 'volume' && node && !isDrained(node));
+  if (isUnasked && task.restartsInPlace) entry.task = { ...entry.task, wasGivenUp: true };
   if (cause !== undefined) stopAndReplace(draft, service, slot, entry, cause, context);
 }
 

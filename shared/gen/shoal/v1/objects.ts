@@ -469,7 +469,10 @@ export interface Task {
   failureMoves?:
     | FailureMoves
     | undefined;
-  /** Set if a task that restarts in place was stopped because its node was down. The node then reports `has_files`. */
+  /**
+   * Set if a task that restarts in place was stopped without a command, because its node was down or its volumes are
+   * on another node. The node then reports `has_files`.
+   */
   wasGivenUp?:
     | boolean
     | undefined;
