@@ -26,6 +26,8 @@ import { localTie } from './volumes.ts';
 const FAILURE_MOVES = { minRestarts: 5, maxCount: 2, periodMs: 3_600_000 };
 /** How long a task with files outside its mounts waits for a node that has announced its shutdown. */
 const SHUTDOWN_WAIT_MS = 5 * 60_000;
+/** How long a down node that has reported a restart has to be marked as ready. */
+const RETURN_MS = 10_000;
 
 /**
  * Sets `restarts_in_place` in the current tasks. Neither a label of the service nor an upgrade replaces them. A task keeps
@@ -99,8 +101,14 @@ export function failureMoveOf(
 
 /** Returns until when a task on a down node is kept for the files in its container. A drain of the node ends the wait. */
 export function shutdownWaitUntilMs(task: Task, context: ServiceContext): number {
+  const { cluster, nowMs } = context;
   const node = nodeOf(context, task);
-  if (!task.status?.hasFiles || !isOnNode(task) || node === undefined || isDrained(node)) return 0;
-  if (taskReason(task.status)?.code !== 'host-shutdown') return 0;
-  return context.nowMs + SHUTDOWN_WAIT_MS - context.cluster.downForMs(node.id);
+  if (!isOnNode(task) || node === undefined || isDrained(node)) return 0;
+  const downAtMs = nowMs - cluster.downForMs(node.id);
+  if (task.status?.hasFiles && taskReason(task.status)?.code === 'host-shutdown')
+    return downAtMs + SHUTDOWN_WAIT_MS;
+  // The first status after the boot replaces the announcement, and can be stored before the node is marked as ready.
+  const restartedAtMs =
+    restartsOf(task.status) > 0 ? cluster.adjust(task.meta?.createdAtMs ?? 0) : 0;
+  return restartedAtMs > downAtMs ? restartedAtMs + RETURN_MS : 0;
 }

@@ -248,6 +248,15 @@ test('a task with files waits five minutes for a host that has shut down', async
   t.false(isKept());
 });
 
+test('a task is kept if its restart is reported before the return of its host', async (t) => {
+  const { cluster, first, endRun, isKept } = await afterShutdown(t, true);
+  await endRun(first());
+  await cluster.run(9_000);
+  t.true(isKept());
+  await cluster.run(2_000);
+  t.false(isKept());
+});
+
 test('a drain ends the wait for a host that has shut down', async (t) => {
   const { cluster, nodeId, isKept } = await afterShutdown(t, true);
   await cluster.changeNode(nodeId, ({ spec, ...node }) => ({
