@@ -10,15 +10,17 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
 import { sameValue } from '../../../../shared/model/equal.ts';
+import { hasComposeLifecycle } from '../../../../shared/model/service/lifecycle.ts';
 import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
 import { stopReasonOf } from '../../../../shared/reasons/read.ts';
 import { restarted } from '../specs.ts';
-import type { Machine, Observer } from '../world/environment.ts';
+import type { Machine, Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
 import { sourcesOf, storageNames } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import { isDrained, isRebooting, isUp } from './facts.ts';
 import { hasSeparateCopies } from './slot-data.ts';
+import { stoppedTasks } from './stops.ts';
 
 /** The number of exits that a node remembers for each task. */
 const REMEMBERED_EXITS = 5;
@@ -33,6 +35,8 @@ export class RestartRules implements Observer {
   readonly #started = new Set<string>();
   /** The ids of the tasks whose service has had Swarm's life cycle, which their node can still be following. */
   readonly #ofSwarm = new Set<string>();
+  /** The ids of the tasks that the leader has decided to stop before their start was reported. */
+  readonly #unstarted = new Set<string>();
   /** By task id, the numbers of the runs that have ended, and that the store has yet to receive. */
   readonly #exits = new Map<string, number[]>();
   /** The sources of completed moves, each with the id that it had. `shoal volume use` gives a copy another id. */
@@ -74,6 +78,11 @@ export class RestartRules implements Observer {
 
   exited(_host: Machine, { id }: Task, run: number): void {
     this.#exits.set(id, [...(this.#exits.get(id) ?? []), run]);
+  }
+
+  proposed(write: Write): void {
+    for (const { id, status } of stoppedTasks(this.#world.store, write))
+      if (!status?.restarts && (status?.state ?? 0) < TaskState.STARTING) this.#unstarted.add(id);
   }
 
   committed(batch: ChangeBatch): void {
@@ -128,6 +137,7 @@ export class RestartRules implements Observer {
     if (specVersion === previous?.specVersion) return;
     const isRestart =
       spec?.name === this.requested &&
+      hasComposeLifecycle(spec?.labels) &&
       previous?.spec !== undefined &&
       sameValue(restarted(previous.spec).task, spec?.task);
     if (!isRestart) this.#versions.set(id, specVersion);
@@ -150,7 +160,7 @@ export class RestartRules implements Observer {
     const [service, node] = [store.get('service', task.serviceId), store.get('node', task.nodeId)];
     if (service === undefined || node === undefined || isDrained(node)) return false;
     if (isWanted(task.desiredState)) return !this.#ofSwarm.has(task.id);
-    if (task.desiredState === TaskState.REMOVE) return false;
+    if (task.desiredState === TaskState.REMOVE || this.#unstarted.has(task.id)) return false;
     if (task.specVersion < (this.#versions.get(service.id) ?? 0)) return false;
     const code = stopReasonOf(task)?.code;
     // Moves, transfers and the rebalancer name their reason.
