@@ -75,7 +75,10 @@ const UP: ComposeFlags = {
     advice: 'mount a tmpfs for data that must not survive an update',
   },
   watch: { short: 'w', advice: 'run "shoal deploy" again after each change' },
-  ...advised('run "shoal restart --recreate" after the deployment', 'force-recreate always-recreate-deps'),
+  ...advised(
+    'run "shoal restart --recreate" after the deployment',
+    'force-recreate always-recreate-deps',
+  ),
   ...advised(EXIT_CODE, 'abort-on-container-exit abort-on-container-failure'),
   ...advised(EXIT_CODE, 'exit-code-from', VALUE),
   ...advised(FOLLOW, 'attach-dependencies menu no-log-prefix timestamps'),

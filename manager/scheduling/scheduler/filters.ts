@@ -18,6 +18,7 @@ import {
   meetsConstraints,
   parseConstraints,
 } from '../../../shared/model/service/constraint.ts';
+import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import { supports, unsupportedMessage } from '../../../shared/version-gates/support.ts';
 import { type Feature, gatedFeatures, VERSION_GATES } from '../../../shared/version-gates/table.ts';
@@ -104,8 +105,8 @@ export function filtersOf(task: Task, options: FilterOptions = {}): Filter[] {
   }
   if (claim.hostPorts.length > 0) filters.push(hostPortFilter(claim.hostPorts));
   if (maxReplicasPerNode > 0) filters.push(maxReplicasFilter(task.serviceId, maxReplicasPerNode));
-  const ledger = options.storage && (options.ledger ?? new VolumeLedger(options.storage));
-  if (ledger !== undefined) filters.push(volumeFilter(task, ledger));
+  const ledger = options.ledger ?? (options.storage && new VolumeLedger(options.storage));
+  if (ledger && clusterMounts(task.spec).length > 0) filters.push(volumeFilter(task, ledger));
   if (options.deleting !== undefined) filters.push(deletionFilter(options.deleting));
   if (options.needsRoom) filters.push(roomFilter(task, options.settledTasks));
   if (options.needsIdleCpu) filters.push(idleCpuFilter);

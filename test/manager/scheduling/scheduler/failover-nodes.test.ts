@@ -4,6 +4,7 @@ import { filtersOf } from '../../../../manager/scheduling/scheduler/filters.ts';
 import { separateGroupOf } from '../../../../manager/scheduling/scheduler/group.ts';
 import { Mirror } from '../../../../manager/scheduling/scheduler/mirror.ts';
 import { MutableUsage } from '../../../../manager/scheduling/scheduler/usage.ts';
+import { VolumeLedger } from '../../../../manager/scheduling/scheduler/volume-ledger.ts';
 import { NodeState, Volume } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { PLACE_GROUP_LABEL } from '../../../../shared/labels/names.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
@@ -52,3 +53,13 @@ for (const [title, name, state, record, expected] of ROWS) {
     t.is(passesAll(filters, { node, usage: new MutableUsage() }), expected);
   });
 }
+
+test('a task that is placed with a ledger has to pass its filter, also without other facts about storage', async (t) => {
+  const mounts = [{ type: 'cluster', source: 'uploads', target: '/d' }];
+  const service = serviceFixture({ spec: { name: 'files', task: { container: { mounts } } } });
+  const node = nodeFixture();
+  const { store } = await storeFixture({ service: [service], node: [node] });
+  const passes = (ledger?: VolumeLedger) =>
+    passesAll(filtersOf(taskOf(service), { ledger }), { node, usage: new MutableUsage() });
+  t.deepEqual([passes(), passes(new VolumeLedger(store))], [true, false]);
+});

@@ -3,6 +3,7 @@ import type { Service, Task } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { meetsConstraints, parseConstraints } from '../../../../shared/model/service/constraint.ts';
 import type { Observer, Write } from '../world/environment.ts';
 import { taskName } from '../world/journal.ts';
+import { sourcesOf } from '../world/mounts.ts';
 import type { World } from '../world/world.ts';
 import { Contacts } from './contact.ts';
 import {
@@ -81,6 +82,10 @@ function isExempt(view: ReadView, { task, service, cause, isOverridden }: Stop):
   if (cause === 'update' || cause === 'drain') return !hasData(task) && !isGrouped(service);
   // A drained node does not count as a replica of a global service without data, whoever has drained it.
   if (cause === 'scale-in' && service.spec?.mode?.$case === 'global' && !hasData(task)) return true;
+  // Replicas that write to one host path stop together, like a single one.
+  const sharesPath = (other: Task) => other.nodeId === task.nodeId || !isReady(view, other);
+  const hasPath = !isGrouped(service) && sourcesOf(task, 'bind').length > 0;
+  if (cause === 'reboot' && hasPath && tasksOf(view, service).every(sharesPath)) return true;
   const constraints = parseConstraints(service.spec?.task?.placement?.constraints ?? []);
   const hasOtherNode =
     [...view.all('node')].some(
