@@ -122,3 +122,17 @@ test.serial('a power loss keeps the files, and the secrets and shipped files ret
   const isServed = async () => (await exec('side', 'wget -qO- http://127.0.0.1')) === 'page';
   await until('the shared network', isServed);
 });
+
+test.serial(
+  '"shoal restart" keeps the container, and only --recreate deletes its files',
+  async (t) => {
+    await exec('peer', 'mkdir /store && echo rows >/store/db');
+    await host.shoal('restart', '--stack', 'app', 'peer');
+    await untilRun('peer', 3);
+    t.is(await exec('peer', 'cat /store/db'), 'rows');
+    const recreate = ['restart', '--recreate', '--stack', 'app', 'peer'];
+    await t.throwsAsync(host.shoal(...recreate), { message: /\/store/ });
+    await host.shoal(...recreate, '--yes');
+    t.not(await host.docker('ps -q -f name=app_peer'), containers.peer);
+  },
+);

@@ -97,6 +97,7 @@ import { serviceFailures } from '../../manager/api/control/services/service-fail
 import { findVolumeHost } from '../../manager/api/control/volumes/volume-host.ts';
 import { TrafficMonitor } from '../../manager/integrations/traffic/monitor.ts';
 import { listRoutes } from '../../manager/integrations/traffic/route-status.ts';
+import { isRestartHeld } from '../../manager/model/services/restart-request.ts';
 import { localRoots } from '../../manager/nodes/ca/io/roots.ts';
 import { GitSources } from '../../manager/operations/git/sources.ts';
 import { listOperations } from '../../manager/operations/progress/list-operations.ts';
@@ -142,6 +143,7 @@ import { systemClock, systemRandom } from '../../shared/io/system.ts';
 import { silentLog } from '../../shared/log.ts';
 import { processMetrics } from '../../shared/metrics/io/process-metrics.ts';
 import { NO_PROXIES } from '../../shared/model/network/http-proxy.ts';
+import { awaitsRestart } from '../../shared/model/service/restart-policy.ts';
 import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { usesOfVolume } from '../../shared/model/volume/service-volumes.ts';
 import { errorFields } from '../../shared/reasons/write.ts';
@@ -947,7 +949,8 @@ export class EngineHost {
         const status = { ...task.status, container, atMs: Date.now(), state, message: 'played' };
         const error = state === TaskState.FAILED && errorFields({ code: 'exited', exitCode: 1 });
         const health = this.reportsHealth && { healthy: state === TaskState.RUNNING };
-        reports.push(taskStatusAction(task.id, { ...status, ...error, ...health }));
+        const run = task.restartRequest && { restarts: task.restartRequest.restarts };
+        reports.push(taskStatusAction(task.id, { ...status, ...error, ...health, ...run }));
       }
       if (reports.length > 0) await this.writer.write(reports).catch(() => undefined);
     }
@@ -1006,6 +1009,8 @@ function nextState(task: Task): TaskState | undefined {
   const state = task.status?.state ?? TaskState.NEW;
   if (state < TaskState.ASSIGNED || isTerminal(state)) return undefined;
   if (!isWanted(task.desiredState)) return TaskState.SHUTDOWN;
+  if (awaitsRestart(task)) return TaskState.READY;
+  if (isRestartHeld(task)) return undefined;
   if (state === TaskState.RUNNING)
     return task.spec?.container?.image.startsWith('finishing') ? TaskState.COMPLETE : undefined;
   if (task.spec?.container?.image.startsWith('missing')) return TaskState.REJECTED;

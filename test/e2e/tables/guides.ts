@@ -265,6 +265,7 @@ export const LANES: readonly (readonly Guide[])[] = [
 /** The other guides, by the reason why tutorial.test.ts does not run them. */
 export const NOT_RUN: Readonly<Record<string, readonly string[]>> = {
   'Another test runs the page': ['ci', 'databases', 'git', 'recovery'],
+  'restarts.test.ts runs its commands with another project': ['restarts'],
   'dns.test.ts and lost-server.test.ts run its commands with other arguments': [
     'dns',
     'lost-server',

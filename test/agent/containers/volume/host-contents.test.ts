@@ -48,7 +48,10 @@ async function hostOf(t: ExecutionContext) {
     });
     const container = {
       config,
-      state: partialFake<(typeof containers)[number]['state']>({ status: 'running' }),
+      state: partialFake<(typeof containers)[number]['state']>({
+        status: 'running',
+        startedAtMs: 1,
+      }),
     };
     containers.push(container);
     return container;

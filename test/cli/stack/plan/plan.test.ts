@@ -225,7 +225,7 @@ secrets: {key: {file: key}}`,
     for (const command of [
       deployment,
       'stack rollback files',
-      'restart --stack files',
+      'restart --recreate --stack files',
       'secret rotate files_key next',
       'service update files_web --image web:3',
       'service rollback files_web',
@@ -243,11 +243,15 @@ secrets: {key: {file: key}}`,
       t.regex((await deploy()).stderr, message);
     }
     host.files.search = () => ({ ...NO_FILES, Volumes: ['/data'] });
-    t.regex((await shoal('restart', 'files_web')).stderr, /anonymous volume \/data .*--yes/s);
+    t.regex(
+      (await shoal('restart', '--recreate', 'files_web')).stderr,
+      /anonymous volume \/data .*--yes/s,
+    );
     t.deepEqual(objects(), before);
     host.files.search = () => UPLOADS;
     t.like(await deploy('--allow-destructive'), { code: 0 });
-    t.like(await shoal('restart', '--yes', 'files_web'), { code: 0 });
+    t.like(await shoal('restart', 'files_web'), { code: 0, stderr: '' }, 'the container stays');
+    t.like(await shoal('restart', '--recreate', '--yes', 'files_web'), { code: 0 });
     t.like(await shoal('secret', 'rotate', '--yes', 'files_key', 'next'), { code: 0 });
   },
 );
