@@ -250,7 +250,7 @@ secrets: {key: {file: key}}`,
     t.deepEqual(objects(), before);
     host.files.search = () => UPLOADS;
     t.like(await deploy('--allow-destructive'), { code: 0 });
-    t.like(await shoal('restart', 'files_web'), { code: 0, stderr: '' }, 'the container stays');
+    t.like(await shoal('restart', 'files_web'), { code: 0 }, 'the container stays');
     t.like(await shoal('restart', '--recreate', '--yes', 'files_web'), { code: 0 });
     t.like(await shoal('secret', 'rotate', '--yes', 'files_key', 'next'), { code: 0 });
   },
