@@ -418,11 +418,15 @@ test.serial('the dashboard names written files and asks before it deletes them',
       await opened(page, 'Stack files').getByRole('button', { name: button }).first().click();
       return page.getByRole('dialog', { name: title });
     };
-    for (const action of ['Roll back', 'Restart']) {
-      const dialog = await open(`${action}…`, new RegExp(`^${action} files`));
-      await answer(dialog, action);
-      await dialog.getByRole('button', { name: 'Cancel' }).click();
-    }
+    const rollback = await open('Roll back…', /^Roll back files/);
+    await answer(rollback, 'Roll back');
+    await rollback.getByRole('button', { name: 'Cancel' }).click();
+    // A restart keeps the container, so it needs no question, and the edit below still finds the file.
+    const restart = await open('Restart…', /^Restart files/);
+    await restart.getByRole('button', { name: 'Restart', exact: true }).click();
+    await restart.waitFor({ state: 'detached' });
+    await until('the restart', async () => (await readyTask()).Status.Restarts === 1);
+    t.is((await readyTask()).ID, task.ID);
     const editor = await open('Edit…', /^Edit files/);
     await editor
       .getByLabel('Compose file')
@@ -433,13 +437,8 @@ test.serial('the dashboard names written files and asks before it deletes them',
     if (role[0] === 'admin') {
       await answer(editor, 'Apply', true);
       await opened(page, 'Stack files').getByText('release 3 (deployed)').waitFor();
-    } else {
-      page.once('dialog', (question) => question.accept());
-      await editor.getByRole('button', { name: 'Cancel' }).click();
-      await row(page, 'stacks', 'files').click();
-      await answer(await open('Restart…', /^Restart files/), 'Restart', true);
+      await readyTask(task.ID);
     }
-    await readyTask(task.ID);
     await page.close();
   }
 });

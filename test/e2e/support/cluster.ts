@@ -43,6 +43,7 @@ export type TaskView = Readonly<{
     State: string;
     Err?: string;
     ReadyAt?: string;
+    Restarts?: number;
     Importing?: boolean;
     ContainerStatus?: Readonly<{ ContainerID: string; PID: number }>;
   }>;
