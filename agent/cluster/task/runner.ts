@@ -609,11 +609,13 @@ export class TaskRunner {
   }
 }
 
-/** A power loss is no failure of a task that starts again. */
+/** A power loss is no failure of a task that starts again. Neither is a requested stop, which can interrupt a health check. */
 function exitOfRun(last: Report, cause: RunEnd['cause']): Report {
-  if (cause !== 'host') return last;
   const { error: _, ...exit } = last;
-  return { ...exit, state: TaskState.SHUTDOWN, message: { code: 'host-shutdown' } };
+  const stopped = { ...exit, state: TaskState.SHUTDOWN };
+  if (cause === 'host') return { ...stopped, message: { code: 'host-shutdown' } };
+  const isRequested = cause === 'request' && last.state === TaskState.FAILED;
+  return isRequested ? { ...stopped, message: 'restarted' } : last;
 }
 
 function failedResult(error: unknown): Result {

@@ -280,3 +280,10 @@ test('a restart fetches the secrets of drivers again, and only a crash goes with
   value = 'third';
   t.deepEqual(await callsWithin(11_000), ['restore third', 'start']);
 });
+
+test('the exit that "docker restart" causes is no failure', async (t) => {
+  const { crash, reports, runner } = await running();
+  runner().expectRestart();
+  await crash(143);
+  t.like(reports[0]?.exits?.statuses, [{ state: TaskState.SHUTDOWN, err: '' }]);
+});
