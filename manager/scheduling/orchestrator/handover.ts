@@ -9,6 +9,7 @@ import {
   isUnresponsive,
   MAX_STARTUP_MS,
 } from '../../../shared/model/service/readiness.ts';
+import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import {
   closedPortsOf,
@@ -215,6 +216,8 @@ function furthest(entries: readonly Entry[], context: ServiceContext): Entry | u
       readiness(b) - readiness(a) ||
       doubt(a) - doubt(b) ||
       closed(a) - closed(b) ||
+      // A task that waits for its restart has the files of its earlier runs.
+      restartsOf(b.task.status) - restartsOf(a.task.status) ||
       // The later version may still be in its monitor period.
       a.task.specVersion - b.task.specVersion ||
       (a.task.id < b.task.id ? -1 : 1),

@@ -122,7 +122,9 @@ function reviewRestart(
   context: ServiceContext,
 ): void {
   const { task } = entry;
-  if (hasReplacement(service, slot, entry, context)) {
+  // The prepared replacement of a move that was cancelled is only a duplicate.
+  const isGoing = isDirty(context, task) || context.leaving(task) || isPaused(service);
+  if (isGoing && hasReplacement(service, slot, entry, context)) {
     draft.stop([entry], 'exited');
     return;
   }
