@@ -353,6 +353,27 @@ test('a service that is created again ignores the copy of a replica that never s
   t.deepEqual(await site.start(spec('web', 1)), [home]);
 });
 
+test('a service that is created again ignores the empty copy that its scale-down has left', async (t) => {
+  const site = await Site.open(2, true);
+  const { world } = site;
+  const spec = (name: string, replicas: number) =>
+    serviceSpec(name, 'web:1', { data: ['uploads'], replicas });
+  const remove = async (name: string) => {
+    await site.remove('service', site.service(name)?.id ?? '');
+    await world.run(3_000);
+  };
+  const write = world.ledger.write.bind(world.ledger);
+  world.ledger.write = (host, task) => (task.slot === 1 ? write(host, task) : undefined);
+  await site.start(spec('web', 2));
+  await site.update('web', (live) => ({ ...live, mode: spec('web', 1).mode }));
+  await world.run(10_000);
+  const home = site.nodesOf('web');
+  await remove('web');
+  t.deepEqual(await site.start(spec('site', 1)), home);
+  await remove('site');
+  t.deepEqual(await site.start(spec('web', 1)), home);
+});
+
 test('copies without records are recorded where they are, and nothing moves', async (t) => {
   const site = await Site.open();
   await site.start(serviceSpec('api', 'web:1', { replicas: 2, data: ['files'] }));

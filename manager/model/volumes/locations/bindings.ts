@@ -76,13 +76,14 @@ export function copyOf(
   return joinedCopy(view, service, others, homeId) ?? first;
 }
 
-/** Reports whether no task has started with a copy, and only slots that a service no longer has are bound to it. */
+/** Reports whether a copy is empty or was never used, and only slots that a service no longer has are bound to it. */
 function isLeftover(view: LocationView, service: Service, copy: VolumeLocation): boolean {
   const isSurplus = (slot: number) =>
-    slot > (slotCount(service.spec) || Number.POSITIVE_INFINITY) &&
-    !hasWantedTask(view, service, slot);
+    slot === 0 ||
+    (slot > (slotCount(service.spec) || Number.POSITIVE_INFINITY) &&
+      !hasWantedTask(view, service, slot));
   return (
-    copy.start === CopyStart.REUSE &&
+    (copy.start === CopyStart.REUSE || holdsNothing(view.get('node', copy.nodeId), copy.volume)) &&
     copy.bindings.every((one) => one.service === nameOf(service) && isSurplus(one.slot))
   );
 }
