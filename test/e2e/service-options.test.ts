@@ -149,7 +149,11 @@ test.serial('a task shares the network of another task, and follows its replacem
   await answer(second, `${second.address}:8081`);
   const old = await taskOf('client');
   await cluster.ok(first, 'service update -d --force app_vpn');
-  await until('the client to be replaced', async () => (await taskOf('client')).ID !== old.ID);
+  await until(
+    'the client to restart',
+    async () => (await taskOf('client')).Status.Restarts !== old.Status.Restarts,
+  );
+  t.is((await taskOf('client')).ID, old.ID);
   t.is(await printed('client', identity), await printed('vpn', identity));
   await answer(second, `${second.address}:8081`);
   t.regex(
