@@ -39,8 +39,10 @@ export const NIGHTLY = [
   'test/e2e/unwritten-volumes.test.ts',
   // test/cli/migrate.
   'test/e2e/migrate.test.ts',
-  // provision.test.ts and mesh.test.ts, which use the same site.
-  'test/e2e/site.test.ts',
+  // provision.test.ts and dns.test.ts, whose clusters have the mesh, and test/agent/network.
+  'test/e2e/{mesh,site}.test.ts',
+  // test/agent/image/peers, and lost-server.test.ts and django.test.ts, which run images that were built on another host.
+  'test/e2e/image-sharing.test.ts',
   // The same suite with Debian 13's restic, and backups.test.ts, which uses this one.
   'test/manager/operations/backups/restic-debian-12.real.test.ts',
   // stack.test.ts, binds.test.ts and test/shared/project/compose.
@@ -74,12 +76,10 @@ export const SLOWEST = [
   'test/e2e/django.test.ts',
   'test/e2e/lost-server.test.ts',
   'test/e2e/provision.test.ts',
-  'test/e2e/image-sharing.test.ts',
   'test/e2e/csi.test.ts',
   'test/e2e/git.test.ts',
   'test/e2e/recovery.test.ts',
   'test/e2e/tutorial.test.ts',
-  'test/e2e/mesh.test.ts',
   'test/e2e/binds.test.ts',
   'test/e2e/membership.test.ts',
   'test/e2e/services.test.ts',
