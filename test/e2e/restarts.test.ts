@@ -126,13 +126,13 @@ test.serial('a power loss keeps the files, and the secrets and shipped files ret
 test.serial(
   '"shoal restart" keeps the container, and only --recreate deletes its files',
   async (t) => {
-    await exec('peer', 'mkdir /store && echo rows >/store/db');
-    await host.shoal('restart', '--stack', 'app', 'peer');
-    await untilRun('peer', 3);
-    t.is(await exec('peer', 'cat /store/db'), 'rows');
-    const recreate = ['restart', '--recreate', '--stack', 'app', 'peer'];
+    await exec('web', 'mkdir /store && echo rows >/store/db');
+    await host.shoal('restart', '--stack', 'app', 'web');
+    await untilRun('web', 5);
+    t.is(await exec('web', 'cat /store/db'), 'rows');
+    const recreate = ['restart', '--recreate', '--stack', 'app', 'web'];
     await t.throwsAsync(host.shoal(...recreate), { message: /\/store/ });
     await host.shoal(...recreate, '--yes');
-    t.not(await host.docker('ps -q -f name=app_peer'), containers.peer);
+    t.not(await host.docker('ps -q -f name=app_web'), containers.web);
   },
 );
