@@ -338,7 +338,11 @@ export interface TaskStatus {
     | boolean
     | undefined;
   /** In a later run, the time between the last exit and the next start. */
-  restartDelayMs?: number | undefined;
+  restartDelayMs?:
+    | number
+    | undefined;
+  /** Set once the download that `Task.next_image` requests has ended. */
+  nextImage?: NextImageResult | undefined;
 }
 
 export interface FailureMoves {
@@ -359,6 +363,22 @@ export interface RestartRequest {
   restarts: number;
   /** While this is set, the task stays stopped, unless its node has rebooted and finds no leader. */
   isHeld: boolean;
+}
+
+/** Asks a node to download an image while the task that is about to be replaced keeps running. */
+export interface NextImage {
+  image: string;
+  registryAuth: string;
+  /** Identifies the request. */
+  requestedAtMs: number;
+}
+
+export interface NextImageResult {
+  requestedAtMs: number;
+  /** Empty if the node has the image, and its policy admits it. */
+  err: string;
+  /** The code of `err`. */
+  reason?: StoredReason | undefined;
 }
 
 /** The code of a text in another field. Read it only through shared/reasons, which lists the codes. */
@@ -479,6 +499,10 @@ export interface Task {
   /** The cluster volumes that the scheduler assigned to the task. */
   volumes?:
     | TaskVolumes
+    | undefined;
+  /** Set while an update waits for the task's node to download the image of the task's successor. */
+  nextImage?:
+    | NextImage
     | undefined;
   /** The copies of the local volumes that belong to the task's slot. Set when the task is assigned. */
   localVolumes?: LocalVolumeUses | undefined;
@@ -3363,6 +3387,7 @@ function createBaseTaskStatus(): TaskStatus {
     hasFiles: undefined,
     isExhausted: undefined,
     restartDelayMs: undefined,
+    nextImage: undefined,
   };
 }
 
@@ -3436,6 +3461,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.restartDelayMs !== undefined) {
       writer.uint32(296).int64(message.restartDelayMs);
+    }
+    if (message.nextImage !== undefined) {
+      NextImageResult.encode(message.nextImage, writer.uint32(322).fork()).join();
     }
     return writer;
   },
@@ -3637,6 +3665,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.restartDelayMs = longToNumber(reader.int64());
             continue;
           }
+          case 40: {
+            if (tag !== 322) {
+              break;
+            }
+
+            message.nextImage = NextImageResult.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3693,6 +3729,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.hasFiles = object.hasFiles ?? undefined;
     message.isExhausted = object.isExhausted ?? undefined;
     message.restartDelayMs = object.restartDelayMs ?? undefined;
+    message.nextImage = (object.nextImage !== undefined && object.nextImage !== null)
+      ? NextImageResult.fromPartial(object.nextImage)
+      : undefined;
     return message;
   },
 };
@@ -3882,6 +3921,166 @@ export const RestartRequest: MessageFns<RestartRequest> = {
     const message = createBaseRestartRequest();
     message.restarts = object.restarts ?? 0;
     message.isHeld = object.isHeld ?? false;
+    return message;
+  },
+};
+
+function createBaseNextImage(): NextImage {
+  return { image: "", registryAuth: "", requestedAtMs: 0 };
+}
+
+export const NextImage: MessageFns<NextImage> = {
+  encode(message: NextImage, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.image !== "") {
+      writer.uint32(10).string(message.image);
+    }
+    if (message.registryAuth !== "") {
+      writer.uint32(18).string(message.registryAuth);
+    }
+    if (message.requestedAtMs !== 0) {
+      writer.uint32(24).int64(message.requestedAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NextImage {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNextImage();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.image = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.registryAuth = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.requestedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NextImage>): NextImage {
+    return NextImage.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NextImage>): NextImage {
+    const message = createBaseNextImage();
+    message.image = object.image ?? "";
+    message.registryAuth = object.registryAuth ?? "";
+    message.requestedAtMs = object.requestedAtMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseNextImageResult(): NextImageResult {
+  return { requestedAtMs: 0, err: "", reason: undefined };
+}
+
+export const NextImageResult: MessageFns<NextImageResult> = {
+  encode(message: NextImageResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.requestedAtMs !== 0) {
+      writer.uint32(8).int64(message.requestedAtMs);
+    }
+    if (message.err !== "") {
+      writer.uint32(18).string(message.err);
+    }
+    if (message.reason !== undefined) {
+      StoredReason.encode(message.reason, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NextImageResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNextImageResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.requestedAtMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.err = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = StoredReason.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<NextImageResult>): NextImageResult {
+    return NextImageResult.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<NextImageResult>): NextImageResult {
+    const message = createBaseNextImageResult();
+    message.requestedAtMs = object.requestedAtMs ?? 0;
+    message.err = object.err ?? "";
+    message.reason = (object.reason !== undefined && object.reason !== null)
+      ? StoredReason.fromPartial(object.reason)
+      : undefined;
     return message;
   },
 };
@@ -4238,6 +4437,7 @@ function createBaseTask(): Task {
     failureMoves: undefined,
     wasGivenUp: undefined,
     volumes: undefined,
+    nextImage: undefined,
     localVolumes: undefined,
   };
 }
@@ -4333,6 +4533,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
+    }
+    if (message.nextImage !== undefined) {
+      NextImage.encode(message.nextImage, writer.uint32(250).fork()).join();
     }
     if (message.localVolumes !== undefined) {
       LocalVolumeUses.encode(message.localVolumes, writer.uint32(322).fork()).join();
@@ -4596,6 +4799,14 @@ export const Task: MessageFns<Task> = {
             message.volumes = TaskVolumes.decode(reader, reader.uint32());
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.nextImage = NextImage.decode(reader, reader.uint32());
+            continue;
+          }
           case 40: {
             if (tag !== 322) {
               break;
@@ -4672,6 +4883,9 @@ export const Task: MessageFns<Task> = {
     message.wasGivenUp = object.wasGivenUp ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
+      : undefined;
+    message.nextImage = (object.nextImage !== undefined && object.nextImage !== null)
+      ? NextImage.fromPartial(object.nextImage)
       : undefined;
     message.localVolumes = (object.localVolumes !== undefined && object.localVolumes !== null)
       ? LocalVolumeUses.fromPartial(object.localVolumes)
