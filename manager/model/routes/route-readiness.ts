@@ -5,17 +5,15 @@ import { type ServiceSpec, type Task, TaskState } from '../../../shared/gen/shoa
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { awaitsResponse, isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import {
+  awaitsResponse,
+  closedPortsOf,
+  isUnresponsive,
+  listensOnNoRoute,
+} from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 
-export function closedPortsOf({ status }: Task): readonly number[] {
-  return status?.closedPorts?.ports ?? [];
-}
-
-export function listensOnNoRoute(task: Task): boolean {
-  const closed = closedPortsOf(task);
-  return closed.length > 0 && routePorts(routesOfTask(task)).every((port) => closed.includes(port));
-}
+export { closedPortsOf, listensOnNoRoute };
 
 /**
  * Reports whether the status of a running task describes other ports than those that `spec` requires. A change of only the

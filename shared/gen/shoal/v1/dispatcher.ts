@@ -661,7 +661,21 @@ export interface ServiceVip {
    * If true, the virtual IP leads to the starting tasks while no task is ready, as the name of a Compose service does.
    * It is not set on the ingress network.
    */
-  reachesStarting?: boolean | undefined;
+  reachesStarting?:
+    | boolean
+    | undefined;
+  /** The tasks whose targets differ from those of the published ports. Set only on the ingress network. */
+  previousTargets?: TaskTargetsList | undefined;
+}
+
+export interface TaskTargetsList {
+  groups: TaskTargets[];
+}
+
+export interface TaskTargets {
+  taskIds: string[];
+  /** The published ports that have another target in these tasks. The target is 0 if the tasks do not serve the port. */
+  ports: PortConfig[];
 }
 
 export interface ReservedNames {
@@ -5546,6 +5560,7 @@ function createBaseServiceVip(): ServiceVip {
     reservedNames: undefined,
     hasInternalRoute: undefined,
     reachesStarting: undefined,
+    previousTargets: undefined,
   };
 }
 
@@ -5595,6 +5610,9 @@ export const ServiceVip: MessageFns<ServiceVip> = {
     }
     if (message.reachesStarting !== undefined) {
       writer.uint32(120).bool(message.reachesStarting);
+    }
+    if (message.previousTargets !== undefined) {
+      TaskTargetsList.encode(message.previousTargets, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -5732,6 +5750,14 @@ export const ServiceVip: MessageFns<ServiceVip> = {
             message.reachesStarting = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.previousTargets = TaskTargetsList.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5770,6 +5796,131 @@ export const ServiceVip: MessageFns<ServiceVip> = {
       : undefined;
     message.hasInternalRoute = object.hasInternalRoute ?? undefined;
     message.reachesStarting = object.reachesStarting ?? undefined;
+    message.previousTargets = (object.previousTargets !== undefined && object.previousTargets !== null)
+      ? TaskTargetsList.fromPartial(object.previousTargets)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseTaskTargetsList(): TaskTargetsList {
+  return { groups: [] };
+}
+
+export const TaskTargetsList: MessageFns<TaskTargetsList> = {
+  encode(message: TaskTargetsList, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.groups) {
+      TaskTargets.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskTargetsList {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskTargetsList();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.groups.push(TaskTargets.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TaskTargetsList>): TaskTargetsList {
+    return TaskTargetsList.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskTargetsList>): TaskTargetsList {
+    const message = createBaseTaskTargetsList();
+    message.groups = object.groups?.map((e) => TaskTargets.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseTaskTargets(): TaskTargets {
+  return { taskIds: [], ports: [] };
+}
+
+export const TaskTargets: MessageFns<TaskTargets> = {
+  encode(message: TaskTargets, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.taskIds) {
+      writer.uint32(10).string(v!);
+    }
+    for (const v of message.ports) {
+      PortConfig.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TaskTargets {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTaskTargets();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.taskIds.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.ports.push(PortConfig.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<TaskTargets>): TaskTargets {
+    return TaskTargets.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<TaskTargets>): TaskTargets {
+    const message = createBaseTaskTargets();
+    message.taskIds = object.taskIds?.map((e) => e) || [];
+    message.ports = object.ports?.map((e) => PortConfig.fromPartial(e)) || [];
     return message;
   },
 };

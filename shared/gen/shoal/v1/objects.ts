@@ -395,6 +395,24 @@ export interface Listeners {
   ports: number[];
   /** True while the agent expects a first response from the task. If the task is `healthy`, that wait has timed out. */
   unresponsive: boolean;
+  /** The ports on which the agent's probe has got a status below 500. */
+  working?:
+    | PortList
+    | undefined;
+  /** The status of the last probe, while the task fails its trial with a server error. `unresponsive` is then set too. */
+  errorStatus?: number | undefined;
+}
+
+export interface PortList {
+  ports: number[];
+}
+
+/** What a task of an earlier version has achieved. A task of a new version serves once it has achieved the same. */
+export interface Trial {
+  /** The ports on which a probe has got a status below 500. */
+  workingPorts: number[];
+  /** True if the task has listened on the target of a published TCP port. */
+  hasOpenTarget: boolean;
 }
 
 export interface ClosedPorts {
@@ -505,7 +523,19 @@ export interface Task {
     | NextImage
     | undefined;
   /** The copies of the local volumes that belong to the task's slot. Set when the task is assigned. */
-  localVolumes?: LocalVolumeUses | undefined;
+  localVolumes?:
+    | LocalVolumeUses
+    | undefined;
+  /** Set if no task of this version had served when the task was created. */
+  trial?:
+    | Trial
+    | undefined;
+  /** The host name for the probes of a task without routes. It belongs to a route of the task's stack. */
+  probeHost?:
+    | string
+    | undefined;
+  /** The service's new target ports that the task has not opened. The task keeps its old targets meanwhile. */
+  awaitedPorts?: PortList | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
@@ -4165,7 +4195,7 @@ export const StoredReason: MessageFns<StoredReason> = {
 };
 
 function createBaseListeners(): Listeners {
-  return { ports: [], unresponsive: false };
+  return { ports: [], unresponsive: false, working: undefined, errorStatus: undefined };
 }
 
 export const Listeners: MessageFns<Listeners> = {
@@ -4179,6 +4209,12 @@ export const Listeners: MessageFns<Listeners> = {
     }
     if (message.unresponsive !== false) {
       writer.uint32(16).bool(message.unresponsive);
+    }
+    if (message.working !== undefined) {
+      PortList.encode(message.working, writer.uint32(26).fork()).join();
+    }
+    if (message.errorStatus !== undefined) {
+      writer.uint32(32).uint32(message.errorStatus);
     }
     return writer;
   },
@@ -4222,6 +4258,22 @@ export const Listeners: MessageFns<Listeners> = {
             message.unresponsive = reader.bool();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.working = PortList.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.errorStatus = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4241,6 +4293,160 @@ export const Listeners: MessageFns<Listeners> = {
     const message = createBaseListeners();
     message.ports = object.ports?.map((e) => e) || [];
     message.unresponsive = object.unresponsive ?? false;
+    message.working = (object.working !== undefined && object.working !== null)
+      ? PortList.fromPartial(object.working)
+      : undefined;
+    message.errorStatus = object.errorStatus ?? undefined;
+    return message;
+  },
+};
+
+function createBasePortList(): PortList {
+  return { ports: [] };
+}
+
+export const PortList: MessageFns<PortList> = {
+  encode(message: PortList, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.ports.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.ports) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): PortList {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePortList();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.ports.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.ports.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<PortList>): PortList {
+    return PortList.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<PortList>): PortList {
+    const message = createBasePortList();
+    message.ports = object.ports?.map((e) => e) || [];
+    return message;
+  },
+};
+
+function createBaseTrial(): Trial {
+  return { workingPorts: [], hasOpenTarget: false };
+}
+
+export const Trial: MessageFns<Trial> = {
+  encode(message: Trial, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.workingPorts.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.workingPorts) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.hasOpenTarget !== false) {
+      writer.uint32(16).bool(message.hasOpenTarget);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Trial {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTrial();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.workingPorts.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.workingPorts.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hasOpenTarget = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Trial>): Trial {
+    return Trial.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Trial>): Trial {
+    const message = createBaseTrial();
+    message.workingPorts = object.workingPorts?.map((e) => e) || [];
+    message.hasOpenTarget = object.hasOpenTarget ?? false;
     return message;
   },
 };
@@ -4439,6 +4645,9 @@ function createBaseTask(): Task {
     volumes: undefined,
     nextImage: undefined,
     localVolumes: undefined,
+    trial: undefined,
+    probeHost: undefined,
+    awaitedPorts: undefined,
   };
 }
 
@@ -4539,6 +4748,15 @@ export const Task: MessageFns<Task> = {
     }
     if (message.localVolumes !== undefined) {
       LocalVolumeUses.encode(message.localVolumes, writer.uint32(322).fork()).join();
+    }
+    if (message.trial !== undefined) {
+      Trial.encode(message.trial, writer.uint32(482).fork()).join();
+    }
+    if (message.probeHost !== undefined) {
+      writer.uint32(490).string(message.probeHost);
+    }
+    if (message.awaitedPorts !== undefined) {
+      PortList.encode(message.awaitedPorts, writer.uint32(498).fork()).join();
     }
     return writer;
   },
@@ -4815,6 +5033,30 @@ export const Task: MessageFns<Task> = {
             message.localVolumes = LocalVolumeUses.decode(reader, reader.uint32());
             continue;
           }
+          case 60: {
+            if (tag !== 482) {
+              break;
+            }
+
+            message.trial = Trial.decode(reader, reader.uint32());
+            continue;
+          }
+          case 61: {
+            if (tag !== 490) {
+              break;
+            }
+
+            message.probeHost = reader.string();
+            continue;
+          }
+          case 62: {
+            if (tag !== 498) {
+              break;
+            }
+
+            message.awaitedPorts = PortList.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4889,6 +5131,11 @@ export const Task: MessageFns<Task> = {
       : undefined;
     message.localVolumes = (object.localVolumes !== undefined && object.localVolumes !== null)
       ? LocalVolumeUses.fromPartial(object.localVolumes)
+      : undefined;
+    message.trial = (object.trial !== undefined && object.trial !== null) ? Trial.fromPartial(object.trial) : undefined;
+    message.probeHost = object.probeHost ?? undefined;
+    message.awaitedPorts = (object.awaitedPorts !== undefined && object.awaitedPorts !== null)
+      ? PortList.fromPartial(object.awaitedPorts)
       : undefined;
     return message;
   },
