@@ -188,7 +188,10 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
   const { name } = spec;
   const { world } = session;
   if (isBad(spec) || isJob(spec)) return;
-  if (session.service(name)?.updateStatus?.message.includes('paused by request'))
+  const { updateStatus, preStart } = session.service(name) ?? {};
+  // A new service has no replicas until its migration has succeeded, so the user repeats one that was killed.
+  const lacksStep = preStart && updateStatus?.state === 'paused' && session.ready(name).length === 0;
+  if (lacksStep || updateStatus?.message.includes('paused by request'))
     await session.change(name, (live) => live, { serviceAction: 'resume' });
   if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
   const problemOf = (kind: string) =>

@@ -37,6 +37,10 @@ export class RestartRules implements Observer {
   readonly #ofSwarm = new Set<string>();
   /** The ids of the tasks that the leader has decided to stop before their start was reported. */
   readonly #unstarted = new Set<string>();
+  /** The ids of the tasks whose node was rebooting when the leader decided to stop them. */
+  readonly #rebooted = new Set<string>();
+  /** The ids of the tasks that had another copy than the one that `shoal volume use` has chosen. */
+  readonly #overruled = new Set<string>();
   /** By task id, the numbers of the runs that have ended, and that the store has yet to receive. */
   readonly #exits = new Map<string, number[]>();
   /** The sources of completed moves, each with the id that it had. `shoal volume use` gives a copy another id. */
@@ -81,8 +85,17 @@ export class RestartRules implements Observer {
   }
 
   proposed(write: Write): void {
-    for (const { id, status } of stoppedTasks(this.#world.store, write))
+    const { store } = this.#world;
+    for (const { id, status, nodeId } of stoppedTasks(store, write)) {
       if (!status?.restarts && (status?.state ?? 0) < TaskState.STARTING) this.#unstarted.add(id);
+      if (isRebooting(store.get('node', nodeId))) this.#rebooted.add(id);
+    }
+  }
+
+  /** `shoal volume use` has named the node with whose copy of a volume or a host path the services continue. */
+  choose(name: string, nodeId: string): void {
+    for (const task of this.#world.store.all('task'))
+      if (task.nodeId !== nodeId && storageNames(task).includes(name)) this.#overruled.add(task.id);
   }
 
   committed(batch: ChangeBatch): void {
@@ -161,11 +174,13 @@ export class RestartRules implements Observer {
     if (service === undefined || node === undefined || isDrained(node)) return false;
     if (isWanted(task.desiredState)) return !this.#ofSwarm.has(task.id);
     if (task.desiredState === TaskState.REMOVE || this.#unstarted.has(task.id)) return false;
+    if (this.#overruled.has(task.id)) return false;
     if (task.specVersion < (this.#versions.get(service.id) ?? 0)) return false;
     const code = stopReasonOf(task)?.code;
     // Moves, transfers and the rebalancer name their reason.
     if (code !== undefined && code !== 'keeps-failing' && code !== 'node-rebooting') return false;
-    const isLeaving = code !== undefined || !isUp(node) || isRebooting(node);
+    const isLeaving =
+      code !== undefined || !isUp(node) || isRebooting(node) || this.#rebooted.has(task.id);
     return !isLeaving || this.#isTied(task, service, node);
   }
 

@@ -226,6 +226,9 @@ export class SlotData {
         this.#isReported(name)
       )
         continue;
+      // The first write to a host path can follow the assignment that leaves it.
+      if (name.startsWith('/') && task.serviceLabels[PLACE_VOLUME_LABEL] === 'prefer')
+        missed.isReleased = true;
       if (!missed.isReleased && !slot.mayLeave && !this.#wasUnknown(missed, task))
         this.#world.fail('data', `${text}, which are on ${this.#nodesOf(missed)}`);
       else if (slot.mayLeave && all.length === 1 && this.#wasLeftByDrain(missed))
