@@ -7,10 +7,11 @@ import type { Facts, Finding } from './finding.ts';
 const MAX_NAMED = 10;
 
 /** Detects the tasks that were replaced without a command, and whose containers have data outside their mounts. */
-export function filesLeftBehind({ view, nowMs }: Facts, tasks: readonly Task[]): Finding {
+export function filesLeftBehind({ view, nowMs, adjust }: Facts, tasks: readonly Task[]): Finding {
+  const untilMs = (task: Task) => leftFilesUntilMs(task, adjust);
   const left = tasks
-    .filter((one) => leftFilesUntilMs(one) > nowMs)
-    .sort((a, b) => leftFilesUntilMs(b) - leftFilesUntilMs(a) || (a.id < b.id ? -1 : 1))
+    .filter((one) => untilMs(one) > nowMs)
+    .sort((a, b) => untilMs(b) - untilMs(a) || (a.id < b.id ? -1 : 1))
     .slice(0, MAX_NAMED);
   const [newest] = left;
   if (newest === undefined) return {};
@@ -20,6 +21,6 @@ export function filesLeftBehind({ view, nowMs }: Facts, tasks: readonly Task[]):
   return {
     cause: `files outside of volumes have stayed in the replaced ${left.length === 1 ? 'container' : 'containers'} of ${names.join(', ')}`,
     remedy: `copy the files that you need within a day, with "shoal cp ${newest.id}:PATH .", and mount a volume for them`,
-    recheckAtMs: Math.min(...left.map(leftFilesUntilMs)),
+    recheckAtMs: Math.min(...left.map(untilMs)),
   };
 }

@@ -61,7 +61,7 @@ export function reapSlot(
     const surplus = limit >= 0 && kept > limit;
     const ended =
       isTerminal(observed(entry)) && !isWanted(entry.task.desiredState) && !isResult(draft, entry);
-    const keptUntilMs = surplus ? leftFilesUntilMs(entry.task) : 0;
+    const keptUntilMs = surplus ? leftFilesUntilMs(entry.task, context.cluster.adjust) : 0;
     if (keptUntilMs > context.nowMs) draft.wakeAt(keptUntilMs);
     else if (neverRan || (surplus && ended)) draft.remove(entry);
   }

@@ -6,6 +6,7 @@ import { endpointOf } from '../../../../manager/model/nodes/items.ts';
 import type { Facts } from '../../../../manager/problems/finding.ts';
 import { filesLeftBehind } from '../../../../manager/problems/left-files.ts';
 import { taskStatusAction, updateAction } from '../../../../manager/store/tables.ts';
+import { ClockSteps } from '../../../../shared/clock-steps.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   NodeAvailability,
@@ -275,13 +276,18 @@ test('a replaced task stays in the history for a day if its node returns with it
   t.like(store.get('task', lost.id), { wasGivenUp: true, desiredState: SHUTDOWN });
   await report(lost, { state: SHUTDOWN, hasFiles: true });
   for (let count = 0; count < 6; count++) await crash();
+  const { clock } = cluster.fixture;
+  const { adjust } = new ClockSteps(clock);
   const problemOf = () =>
     filesLeftBehind(
-      partialFake<Facts>({ view: store, nowMs: cluster.nowMs }),
+      partialFake<Facts>({ view: store, nowMs: clock.now(), adjust }),
       cluster.tasks(lost.serviceId),
     );
+  // A clock that is set forward does not end the day.
+  clock.step(48 * 3_600_000);
+  await cluster.run(100);
   t.regex(problemOf().remedy ?? '', new RegExp(`"shoal cp ${lost.id}:PATH \\."`));
-  await cluster.fixture.clock.advance(24 * 3_600_000);
+  await clock.advance(24 * 3_600_000);
   await cluster.run(100);
   t.deepEqual([store.get('task', lost.id), problemOf()], [undefined, {}]);
 });
