@@ -1,7 +1,6 @@
 import { sleep } from '../../../../shared/clock.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import { SIGKILL, signalNumber } from '../../../../shared/model/container/signal.ts';
-import { awaitsNextRun } from '../../../containers/runtime/run-record.ts';
 import { rejectIfTask } from '../../../containers/standalone/containers.ts';
 import { type Call, empty, HttpError, isTrue, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
@@ -44,11 +43,12 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
     [
       'POST /containers/{id}/restart',
       async (call) => {
-        const { config } = await find(call);
+        const { config, state } = await find(call);
         const options = stopOptions(call);
         if (config.standalone === undefined && deps.membership.expectRestart(config.id)) {
           await deps.lifecycle.stop(config.id, options);
-          await untilRestarted(deps, config.id);
+          // The managers replace a task that does not restart in place.
+          if (config.runs !== undefined) await untilRestarted(deps, config.id, state.startedAtMs);
           return empty(204);
         }
         rejectIfTask(config, 'restart');
@@ -114,11 +114,20 @@ export function containerLifecycleRoutes(deps: Deps): Route[] {
 }
 
 /** Waits for a limited time until a task that restarts in place has started again, because Docker responds after the start. */
-async function untilRestarted({ runtime, clock }: Deps, id: string): Promise<void> {
+async function untilRestarted(
+  { runtime, clock }: Deps,
+  id: string,
+  lastStartMs: number,
+): Promise<void> {
   const untilMs = clock.monotonicMs() + RESTART_WAIT.maxMs;
   for (;;) {
     const container = await runtime.get(id);
-    if (container === undefined || !awaitsNextRun(container)) return;
+    if (container !== undefined && container.state.startedAtMs !== lastStartMs) return;
+    if (container === undefined || container.config.runs?.end !== undefined)
+      throw new ShoalError(
+        'failed-precondition',
+        `container ${id} was stopped, and its task has ended instead of starting again: see "docker service ps" for the reason`,
+      );
     if (clock.monotonicMs() >= untilMs)
       throw new ShoalError(
         'deadline-exceeded',
