@@ -1,4 +1,6 @@
-import type { Clock, Timer } from '../../../shared/clock.ts';
+import { doubledMs } from '../../../shared/async/backoff.ts';
+import { type Clock, sleep, type Timer } from '../../../shared/clock.ts';
+import { isShoalError } from '../../../shared/errors.ts';
 
 /**
  * Delay before slow preparation steps, such as an image pull, are reported. Most tasks are prepared within this time.
@@ -50,5 +52,29 @@ export class Preparation {
     if (this.#steps.size === 0) return;
     this.#isShown = true;
     this.#report([...this.#steps].map(([step, why]) => step + (why && `: ${why}`)).join('; '));
+  }
+}
+
+export const RETRY_DELAYS = { firstMs: 200, lastMs: 10_000 };
+
+/**
+ * Retries `attempt` on `unavailable` errors, such as a missing network or a containerd outage, until it succeeds or
+ * `signal` aborts.
+ */
+export async function whileUnavailable<T>(
+  clock: Clock,
+  attempt: () => Promise<T>,
+  note: Note | undefined,
+  signal: AbortSignal,
+): Promise<T> {
+  for (let failures = 1; ; failures += 1) {
+    signal.throwIfAborted();
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!isShoalError(error, 'unavailable')) throw error;
+      note?.(error.message);
+      await sleep(clock, doubledMs(failures, RETRY_DELAYS), signal);
+    }
   }
 }

@@ -1,17 +1,14 @@
 import { doubledMs } from '../../../shared/async/backoff.ts';
 import { finishAll, finishOrCancelAll } from '../../../shared/async/finish-all.ts';
-import { type Clock, sleep } from '../../../shared/clock.ts';
+import { sleep } from '../../../shared/clock.ts';
 import { withoutDigest } from '../../../shared/docker/reference.ts';
-import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
+import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import type {
-  Config,
   KeptFile,
   LocalVolumeUse,
   PortConfig,
-  Secret,
   Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import type { Log } from '../../../shared/log.ts';
 import { clusterMounts } from '../../../shared/model/volume/cluster-mounts.ts';
 import { ReasonError } from '../../../shared/reasons/error.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
@@ -20,12 +17,6 @@ import {
   type AnonymousVolumes,
   removeWithVolumes,
 } from '../../containers/common/remove-container.ts';
-import {
-  type FileContent,
-  fileContents,
-  type HostFacts,
-  specOf,
-} from '../../containers/common/task-template.ts';
 import type { VolumeClaims } from '../../containers/common/volume-claims.ts';
 import type { RunRecord } from '../../containers/runtime/run-record.ts';
 import type {
@@ -33,9 +24,7 @@ import type {
   ContainerChange,
   ContainerConfig,
   ContainerPriority,
-  Runtime,
 } from '../../containers/runtime/types.ts';
-import type { ShippedFiles } from '../../containers/shipped/types.ts';
 import type { SlotVolume } from '../../containers/volume/types.ts';
 import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
@@ -60,11 +49,9 @@ import {
   withImageVolumes,
 } from './container-config.ts';
 import { withContainerOptions } from './container-options.ts';
-import type { DriverSecrets } from './driver-secrets.ts';
 import { canInitializeData, type IsEmpty, newDataPaths } from './import-watch.ts';
 import { keepableVolumes } from './kept-volumes.ts';
-import { isInMemory, memoryFiles } from './memory-files.ts';
-import { type Note, Preparation } from './preparation.ts';
+import { type Note, Preparation, RETRY_DELAYS, whileUnavailable } from './preparation.ts';
 import { priorityOf } from './priority.ts';
 import {
   findNetworkOwner,
@@ -72,87 +59,75 @@ import {
   networkOwnerName,
   type SharedNetworkDeps,
 } from './shared-network.ts';
-import { splitShipped } from './shipped-secrets.ts';
+import { TaskFiles, type TaskFilesDeps } from './task-files.ts';
 import { FIRST_RUN } from './task-runs.ts';
 
-export type TaskContainerDeps = Readonly<{
-  runtime: Runtime;
-  images: Images;
-  gate: ImageGate;
-  dataPlane: DataPlane;
-  hostNetworks: AttachDeps['hostNetworks'];
-  volumes: VolumeSource;
-  volumeClaims: VolumeClaims;
-  /** Provides the volumes whose location the managers track. If omitted, they are treated like other volumes. */
-  volumeCopies?: Readonly<{
-    use(use: LocalVolumeUse, request: VolumeRequest): Promise<VolumeMount>;
-    setAsideIfOutdated?(name: string): Promise<void>;
-    restartProblem?(name: string, use?: LocalVolumeUse): Promise<string | undefined>;
+export type TaskContainerDeps = TaskFilesDeps &
+  Readonly<{
+    images: Images;
+    gate: ImageGate;
+    dataPlane: DataPlane;
+    hostNetworks: AttachDeps['hostNetworks'];
+    volumes: VolumeSource;
+    volumeClaims: VolumeClaims;
+    /** Provides the volumes whose location the managers track. If omitted, they are treated like other volumes. */
+    volumeCopies?: Readonly<{
+      use(use: LocalVolumeUse, request: VolumeRequest): Promise<VolumeMount>;
+      setAsideIfOutdated?(name: string): Promise<void>;
+      restartProblem?(name: string, use?: LocalVolumeUse): Promise<string | undefined>;
+    }>;
+    /** Keeps written anonymous volumes for their slot. If omitted, they are deleted with their task. */
+    slotVolumes?: Readonly<{
+      keep(containerId: string, select: (container: Container) => SlotVolume[]): Promise<void>;
+    }>;
+    /** If omitted, tasks cannot mount cluster volumes. */
+    clusterVolumes?: Readonly<{
+      mountpoint(
+        volumeId: string,
+        containerId: string,
+        note: Note,
+        signal: AbortSignal,
+      ): Promise<ClusterMount>;
+      release(containerId: string): Promise<void>;
+    }>;
+    /** Gives the tasks of CSI drivers their sockets and privileges. */
+    driverTasks?: Readonly<{
+      prepare(task: Task, config: ContainerConfig): Promise<ContainerConfig>;
+      release(taskId: string): Promise<void>;
+    }>;
+    isEmpty: IsEmpty;
+    /** Identifies the current boot of the host. If omitted, all containers are from this boot. */
+    bootId?: string;
+    /** Resets the TCP connections in the network namespace at `path`, and reports whether none is left. Never rejects. */
+    clearSockets?(path: string): Promise<boolean>;
+    health: HealthStore;
+    /** Returns the node's memory for containers, if it is known. */
+    nodeBytes?(): number | undefined;
+    hostNames(): Promise<HostNameFiles>;
+    network: AttachDeps['network'];
+    startedTasks: SharedNetworkDeps['startedTasks'];
+    newContainerId(): string;
+    registryAuth(encoded: string): RegistryAuth | undefined;
+    /** Returns the other hosts that may have the task's image. If omitted, there are none. */
+    neighboursOf?(taskId: string): ImagePeers;
   }>;
-  /** Keeps written anonymous volumes for their slot. If omitted, they are deleted with their task. */
-  slotVolumes?: Readonly<{
-    keep(containerId: string, select: (container: Container) => SlotVolume[]): Promise<void>;
-  }>;
-  /** If omitted, tasks cannot mount cluster volumes. */
-  clusterVolumes?: Readonly<{
-    mountpoint(
-      volumeId: string,
-      containerId: string,
-      note: Note,
-      signal: AbortSignal,
-    ): Promise<ClusterMount>;
-    release(containerId: string): Promise<void>;
-  }>;
-  /** Gives the tasks of CSI drivers their sockets and privileges. */
-  driverTasks?: Readonly<{
-    prepare(task: Task, config: ContainerConfig): Promise<ContainerConfig>;
-    release(taskId: string): Promise<void>;
-  }>;
-  /** Unpacks the files that a stack ships in secrets. */
-  shipped?: ShippedFiles;
-  isEmpty: IsEmpty;
-  /** Identifies the current boot of the host. If omitted, all containers are from this boot. */
-  bootId?: string;
-  /** Resets the TCP connections in the network namespace at `path`, and reports whether none is left. Never rejects. */
-  clearSockets?(path: string): Promise<boolean>;
-  health: HealthStore;
-  host: HostFacts;
-  /** Returns the node's memory for containers, if it is known. */
-  nodeBytes?(): number | undefined;
-  hostNames(): Promise<HostNameFiles>;
-  secret(id: string): Secret | undefined;
-  config(id: string): Config | undefined;
-  driverSecrets: Pick<DriverSecrets, 'get'>;
-  network: AttachDeps['network'];
-  startedTasks: SharedNetworkDeps['startedTasks'];
-  newContainerId(): string;
-  registryAuth(encoded: string): RegistryAuth | undefined;
-  /** Returns the other hosts that may have the task's image. If omitted, there are none. */
-  neighboursOf?(taskId: string): ImagePeers;
-  clock: Clock;
-  log: Log;
-}>;
 
 export interface VolumeSource extends AnonymousVolumes {
   /** Returns the named volume, creating it if necessary. An empty name creates an anonymous volume. */
   ensure(name: string, request: VolumeRequest): Promise<VolumeMount>;
 }
 
-const RETRY_DELAYS = { firstMs: 200, lastMs: 10_000 };
-/** How long the restart after a crash waits for the secrets of drivers. */
-const REFRESH_MS = 2_000;
-
 /** Acquires and releases the resources of one task, which are its container, network attachments and volumes. */
 export class TaskContainer {
   readonly #deps: TaskContainerDeps;
   readonly #task: () => Task;
   readonly #stop: AbortSignal;
+  readonly #files: TaskFiles;
   readonly #adopted: Container['config'] | undefined;
   #id: string | undefined;
   #hostname: string | undefined;
   #priority: ContainerPriority | undefined;
   #ports: readonly PortConfig[] = [];
-  #keptFiles: readonly KeptFile[] = [];
   /** The id of the container whose networks are attached or being attached. */
   #attachedId: string | undefined;
   /** Whether the attachment is complete. That of a container that was adopted after its exit has been removed. */
@@ -163,8 +138,6 @@ export class TaskContainer {
   #bootId: string | undefined;
   /** The attachment for the next run. `networking` is undefined for a task without a namespace of its own. */
   #next: Readonly<{ networking: TaskNetworking | undefined }> | undefined;
-  /** The version of the task for which the container's secrets were fetched. */
-  #secretsVersion: number;
   /** The settings of the next run. */
   #change: ContainerChange | undefined;
 
@@ -179,7 +152,7 @@ export class TaskContainer {
     this.#task = task;
     this.#stop = stop;
     this.#adopted = existing?.config;
-    this.#secretsVersion = task().specVersion;
+    this.#files = new TaskFiles(deps, task, stop);
     this.#bootId = existing?.config.bootId ?? deps.bootId;
     if (existing === undefined) return;
     const { config, state } = existing;
@@ -188,7 +161,7 @@ export class TaskContainer {
     this.#priority = config;
     this.#isAttached = state.pid > 0;
     this.#ports = boundPorts(config);
-    this.#keptFiles = task().status?.keptFiles?.files ?? [];
+    this.#files.kept = task().status?.keptFiles?.files ?? [];
     if (state.status !== 'created' && config.network.mode === 'netns') this.#attachedId = config.id;
   }
 
@@ -199,7 +172,7 @@ export class TaskContainer {
 
   /** The files of writable binds that lack the task's version because of a conflict. */
   get keptFiles(): readonly KeptFile[] {
-    return this.#keptFiles;
+    return this.#files.kept;
   }
 
   get hostname(): string | undefined {
@@ -258,7 +231,7 @@ export class TaskContainer {
       ]);
       const task = withImageVolumes(this.#task(), deps.host, image);
       volumes.push(...(await createVolumes(volumeRequests(task, deps.host).slice(volumes.length))));
-      const files = await steps.during('fetching secrets and configs', (note) => this.#files(note));
+      const files = await this.#files.fetch(steps);
       const clusterVolumes = await this.#clusterVolumes(id, steps);
       const plain = containerConfig({
         ...(await this.#networkInputs(id, networking)),
@@ -272,7 +245,7 @@ export class TaskContainer {
       });
       const own = await this.#joinNetwork(withContainerOptions(plain, task), steps);
       const packed = (await deps.driverTasks?.prepare(task, own)) ?? own;
-      const { config: unpacked, contents } = await this.#unpack(packed, files, steps);
+      const { config: unpacked, contents } = await this.#files.unpack(packed, files, steps);
       const paths = canInitializeData(task) ? await newDataPaths(task, unpacked, deps.isEmpty) : [];
       const config = {
         ...unpacked,
@@ -341,8 +314,9 @@ export class TaskContainer {
       const networking = await steps.during('attaching networks', (note) =>
         this.#retry(() => this.#attachAgain(), note),
       );
-      if (this.isFromEarlierBoot) await this.#restoreFiles(config, steps);
-      else await this.#refreshSecrets(config, steps);
+      if (this.isFromEarlierBoot) await this.#files.restore(config, steps);
+      else await this.#files.refreshSecrets(config, steps);
+      this.#bootId = deps.bootId;
       await this.#clusterVolumes(config.id, steps);
       await deps.driverTasks?.prepare(this.#task(), config);
       const own = networkSettings(await this.#networkInputs(config.id, networking));
@@ -492,57 +466,6 @@ export class TaskContainer {
     }
   }
 
-  /** Writes the secrets and unpacks the shipped files that a reboot has deleted. */
-  async #restoreFiles(config: ContainerConfig, steps: Preparation): Promise<void> {
-    const { runtime, shipped: store, secret, bootId } = this.#deps;
-    const task = this.#task();
-    const isNeeded = isInMemory(task, config);
-    if (isNeeded.includes(true)) {
-      const contents = await steps.during('fetching secrets and configs', (note) =>
-        this.#files(note, isNeeded),
-      );
-      const { data, shipped } = memoryFiles(task, config, contents, secret);
-      await runtime.restoreSecrets(config.id, data);
-      if (store !== undefined && shipped.length > 0)
-        await steps
-          .during('unpacking shipped files', (note) =>
-            this.#retry(() => store.prepare(task.id, config, shipped, this.#stop), note),
-          )
-          .finally(() => void store.release(config.id));
-    }
-    this.#bootId = bootId;
-  }
-
-  /**
-   * Fetches the secrets of drivers again, as a new task would. After a crash, the container keeps its values if that
-   * fails. After `shoal restart`, which changes the task's version, the start waits for the new ones.
-   */
-  async #refreshSecrets(config: ContainerConfig, steps: Preparation): Promise<void> {
-    const { runtime, secret, clock, log } = this.#deps;
-    const task = this.#task();
-    const references = task.spec?.container?.secrets ?? [];
-    if (!references.some(({ secretId }) => secret(secretId)?.spec?.driver)) return;
-    const isRequired = task.specVersion !== this.#secretsVersion;
-    const late = new AbortController();
-    const timer = isRequired ? undefined : clock.after(REFRESH_MS, () => late.abort());
-    try {
-      const signal = AbortSignal.any([this.#stop, late.signal]);
-      const contents = await steps.during('fetching secrets and configs', (note) =>
-        this.#files(note, isInMemory(task, config), signal),
-      );
-      await runtime.restoreSecrets(config.id, memoryFiles(task, config, contents, secret).data);
-      this.#secretsVersion = task.specVersion;
-    } catch (error) {
-      if (isRequired || this.#stop.aborted) throw error;
-      log.warn('cannot fetch the secrets of a task again', {
-        task: task.id,
-        error: messageOf(error),
-      });
-    } finally {
-      timer?.cancel();
-    }
-  }
-
   async #networkInputs(containerId: string, wiring: TaskNetworking | undefined) {
     const { host, network, hostNames } = this.#deps;
     const networkName = (id: string) => network(id)?.spec?.name ?? id;
@@ -608,56 +531,8 @@ export class TaskContainer {
     return mounted;
   }
 
-  /** Replaces the secrets that hold shipped files with those files. */
-  async #unpack(packed: ContainerConfig, all: readonly FileContent[], steps: Preparation) {
-    const { shipped: store, secret } = this.#deps;
-    const task = this.#task();
-    const data = all.map((file) => file.data);
-    const { shipped, files, contents } = splitShipped(task, packed, data, secret);
-    if (store === undefined || shipped.length === 0) return { config: packed, contents: data };
-    const { mounts, kept } = await steps.during('unpacking shipped files', (note) =>
-      this.#retry(() => store.prepare(task.id, packed, shipped, this.#stop), note),
-    );
-    this.#keptFiles = kept;
-    return { config: { ...packed, files, mounts: [...packed.mounts, ...mounts] }, contents };
-  }
-
-  #files(note: Note, isNeeded?: readonly boolean[], signal = this.#stop): Promise<FileContent[]> {
-    const deps = this.#deps;
-    // Keep fetched secrets across retries, because a secret driver can issue new credentials for each request.
-    const fetched = new Map<string, Secret>();
-    const secret = (id: string) => fetched.get(id) ?? deps.secret(id);
-    return this.#retry(
-      async () => {
-        for (const { secretId, secretName } of this.#task().spec?.container?.secrets ?? []) {
-          const known = secret(secretId);
-          const spec = specOf('secret', secretName, known);
-          if (!known?.spec?.driver || fetched.has(secretId)) continue;
-          const data = await deps.driverSecrets.get(this.#task(), secretId, signal);
-          fetched.set(secretId, { ...known, spec: { ...spec, data } });
-        }
-        return fileContents(this.#task(), deps.host, { secret, config: deps.config }, isNeeded);
-      },
-      note,
-      signal,
-    );
-  }
-
-  /**
-   * Retries `attempt` on `unavailable` errors, such as a missing network or a containerd outage, until it succeeds or
-   * `signal` aborts.
-   */
-  async #retry<T>(attempt: () => Promise<T>, note?: Note, signal = this.#stop): Promise<T> {
-    for (let failures = 1; ; failures += 1) {
-      signal.throwIfAborted();
-      try {
-        return await attempt();
-      } catch (error) {
-        if (!isShoalError(error, 'unavailable')) throw error;
-        note?.(error.message);
-        await sleep(this.#deps.clock, doubledMs(failures, RETRY_DELAYS), signal);
-      }
-    }
+  #retry<T>(attempt: () => Promise<T>, note?: Note, signal = this.#stop): Promise<T> {
+    return whileUnavailable(this.#deps.clock, attempt, note, signal);
   }
 }
 
