@@ -9,7 +9,7 @@ import type { Pause } from '../model/loop/turns.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { isActive } from '../model/volumes/locations/volume-set.ts';
-import { askContents, type ContentsDeps } from '../safety/ask-contents.ts';
+import { askContents, type ContentsDeps, readyTimesOf } from '../safety/ask-contents.ts';
 import type { ReadView } from '../store/types.ts';
 
 /** The answers by node id, and the ids of the running services of which no task was searched. */
@@ -64,12 +64,7 @@ export async function freshContents(
     const node = store.get('node', nodeId);
     // The inventory explains a node that has not reported its contents yet.
     if (node?.description?.contents === undefined || isDown(node)) return;
-    const readyMs = new Map(
-      tasks.map(({ status }) => [
-        status?.container?.containerId ?? '',
-        status?.readyAtMs ?? status?.atMs ?? 0,
-      ]),
-    );
+    const readyMs = readyTimesOf(tasks);
     contents.set(nodeId, await askContents(deps, node, { readyMs, timeoutMs: TIMEOUT_MS }, within));
   };
   await Promise.all(Array.from(searches, (search) => limiter.run(() => ask(...search))));

@@ -1,6 +1,6 @@
 import type { Clock } from '../../shared/clock.ts';
 import { messageOf } from '../../shared/errors.ts';
-import type { Node, NodeContents } from '../../shared/gen/shoal/v1/objects.ts';
+import type { Node, NodeContents, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../shared/json/fields.ts';
 import {
   type ContentsQuery,
@@ -40,4 +40,14 @@ export async function askContents(
   } finally {
     timer.cancel();
   }
+}
+
+/** Returns the `readyMs` of a query for the files that tasks have written outside their mounts. */
+export function readyTimesOf(tasks: readonly Task[]): Map<string, number> {
+  return new Map(
+    tasks.map(({ status }) => [
+      status?.container?.containerId ?? '',
+      status?.readyAtMs ?? status?.atMs ?? 0,
+    ]),
+  );
 }

@@ -3,9 +3,9 @@ import type { Node, Task } from '../../shared/gen/shoal/v1/objects.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { acceptsRestartRequest } from '../model/services/restart-request.ts';
-import { restartsInPlace } from '../model/volumes/reboot.ts';
+import { staysThroughReboot } from '../model/volumes/reboot.ts';
 import type { ReadView } from '../store/types.ts';
-import { askContents, type ContentsDeps } from './ask-contents.ts';
+import { askContents, type ContentsDeps, readyTimesOf } from './ask-contents.ts';
 
 const TIMEOUT_MS = 30_000;
 
@@ -14,7 +14,7 @@ export function tasksToSearch(view: ReadView, node: Node): Task[] {
   if (isDown(node) || node.description?.contents === undefined) return [];
   return [...view.tasksOfNode(node.id)].filter((task) => {
     const service = view.get('service', task.serviceId);
-    if (service === undefined || restartsInPlace(service, task, node, [])) return false;
+    if (service === undefined || staysThroughReboot(service, task, node, [])) return false;
     const hasBeenReady = task.status?.readyAtMs !== undefined;
     return hasBeenReady && isWanted(task.desiredState) && acceptsRestartRequest(task, node);
   });
@@ -28,9 +28,7 @@ export async function servicesWithFiles(
 ): Promise<string[]> {
   const tasks = tasksToSearch(deps.store, node);
   if (tasks.length === 0) return [];
-  const readyMs = new Map(
-    tasks.map(({ status }) => [status?.container?.containerId ?? '', status?.readyAtMs ?? 0]),
-  );
+  const readyMs = readyTimesOf(tasks);
   const query = { readyMs, timeoutMs: TIMEOUT_MS };
   const { storage, problem } = await askContents(deps, node, query, signal);
   const names = new Set(storage.flatMap(({ kind, service }) => (kind === 'files' ? service : [])));

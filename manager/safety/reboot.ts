@@ -8,7 +8,7 @@ import type { Presence } from '../model/loop/presence.ts';
 import { currentPolicyOf } from '../model/services/service-policy.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { tyingCopies } from '../model/volumes/locations/volume-set.ts';
-import { restartsInPlace } from '../model/volumes/reboot.ts';
+import { staysThroughReboot } from '../model/volumes/reboot.ts';
 import type { ReadView } from '../store/types.ts';
 import { isReady, StopBudget } from './availability.ts';
 import { byBudget, type Grant, grantStop } from './grant.ts';
@@ -77,7 +77,7 @@ function stopsOf(view: ReadView, node: Node, pinnedIds: readonly string[]): Stop
   return [...Map.groupBy(ready, ({ serviceId }) => serviceId)].flatMap(([id, tasks]): Stop[] => {
     const service = view.get('service', id);
     if (service === undefined) return [];
-    const staying = tasks.filter((task) => restartsInPlace(service, task, node, pinnedIds));
+    const staying = tasks.filter((task) => staysThroughReboot(service, task, node, pinnedIds));
     if (staying.length > 0) return [{ service, tasks: staying, waitsForNode: true }];
     const { order, parallelism } = currentPolicyOf(service);
     const startsFirst = (task: Task) =>

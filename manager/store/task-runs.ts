@@ -1,17 +1,15 @@
 // A task that restarts in place keeps its id. Each of its earlier runs becomes a task of its own in the slot's history,
 // so that readers see the same as if the leader had replaced the task.
+
 import { type Task, TaskState, type TaskStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { ID_LENGTH } from '../../shared/ids.ts';
-import { awaitsRestart, restartsOf } from '../../shared/model/service/restart-policy.ts';
+import { awaitsRestart, MAX_EXITS, restartsOf } from '../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../shared/model/service/task-state.ts';
 import { shortHash } from '../../shared/text/short-hash.ts';
 import { statusMovesForward } from './task-rules.ts';
 
 /** The store index and the time of a transaction. */
 type Commit = Readonly<{ index: number; atMs: number }>;
-
-/** Maximum number of exits that one status can add to the history. */
-export const MAX_EXITS = 5;
 
 /**
  * Returns the tasks that a reported status writes, which is none if the status is outdated. The records of earlier runs

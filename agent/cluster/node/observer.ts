@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../../shared/clock.ts';
 import type { LocalObserver, LocalTask } from '../../api/engine/types.ts';
+import { SEARCH_MS } from '../task/boot-admission.ts';
 import type { TaskManager } from '../task/manager.ts';
 import { type Backend, visitorBackends } from './serving.ts';
 
@@ -13,8 +14,6 @@ export type NodeObserverDeps = Readonly<{
   clock: Clock;
 }>;
 
-/** A daemon that has just started gets this long to open its first session. */
-const FIRST_SESSION_MS = 10_000;
 const CONNECT_TIMEOUT_MS = 1_500;
 const MAX_CONNECTIONS = 32;
 /** Anyone who reaches `metrics-addr` can request `/readyz`, so the connections to tasks have a minimum interval. */
@@ -46,7 +45,7 @@ export class NodeObserver implements LocalObserver {
   /** Whether the node has found no leader since the daemon started, and no longer waits for one. */
   get hasStartedAlone(): boolean {
     const uptimeMs = this.#deps.clock.monotonicMs() - this.#startedAtMs;
-    return !this.#hasHadSession && uptimeMs >= FIRST_SESSION_MS;
+    return !this.#hasHadSession && uptimeMs >= SEARCH_MS;
   }
 
   setConnected(isConnected: boolean): void {

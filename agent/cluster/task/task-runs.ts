@@ -4,7 +4,11 @@ import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Task, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
-import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
+import {
+  MAX_EXITS,
+  restartPolicyOf,
+  restartsOf,
+} from '../../../shared/model/service/restart-policy.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import {
   awaitsNextRun,
@@ -24,7 +28,6 @@ export const FIRST_RUN: RunRecord = {
   firstStartedAtMs: 0,
 };
 
-const MAX_EXITS = 5;
 /** After this many failed runs in a row, the leader considers another node for the task. */
 const FAILING_RUNS = 3;
 
@@ -75,7 +78,7 @@ export class TaskRuns {
 
   /** The number of the current run. The managers would ignore a status with a lower number than they have stored. */
   get restarts(): number {
-    return Math.max(this.#record.restarts, this.#task().status?.restarts ?? 0);
+    return Math.max(this.#record.restarts, restartsOf(this.#task().status));
   }
 
   /** The fields that every status of the current run has. */

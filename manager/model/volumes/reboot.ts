@@ -16,11 +16,11 @@ export function rebootEffect(
   // Only data is a reason to wait for a node that has not returned.
   if (isDown(node) && !hasDataOnNode(service, task.spec)) return undefined;
   const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
-  return restartsInPlace(service, task, node, pinnedIds) ? 'restart' : 'move';
+  return staysThroughReboot(service, task, node, pinnedIds) ? 'restart' : 'move';
 }
 
 /** Reports whether a task stays on its node during a reboot. `pinnedIds` are the services that no other node can run. */
-export function restartsInPlace(
+export function staysThroughReboot(
   service: Service,
   task: Task,
   node: Node,

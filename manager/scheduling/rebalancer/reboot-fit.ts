@@ -16,7 +16,7 @@ import { displayName } from '../../model/find.ts';
 import { nameOf } from '../../model/volumes/locations/bindings.ts';
 import { hostPathsOf, placedLocations } from '../../model/volumes/locations/placed.ts';
 import { isActive, isPinned, setOfTask } from '../../model/volumes/locations/volume-set.ts';
-import { restartsInPlace } from '../../model/volumes/reboot.ts';
+import { staysThroughReboot } from '../../model/volumes/reboot.ts';
 import type { ReadView } from '../../store/types.ts';
 import { hypotheticalReplacement } from '../orchestrator/next-task.ts';
 import type { Filter } from '../scheduler/filter.ts';
@@ -51,7 +51,7 @@ export function fitCheck(
     const groups = groupsOn(
       planning,
       node,
-      (service, task) => !restartsInPlace(service, task, node, stayingIds),
+      (service, task) => !staysThroughReboot(service, task, node, stayingIds),
     );
     const fit = fitOf(planning, node, groups);
     if (stayingIds.length === 0) return fit;

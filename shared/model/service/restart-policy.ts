@@ -10,6 +10,8 @@ import { type RestartCondition, restartCondition } from './lifecycle.ts';
 export const BACKOFF_MS = [100, 1000, 5000, 10_000, 30_000] as const;
 /** A task that ran for this long resets the backoff. */
 export const STABLE_MS = 30_000;
+/** Maximum number of exits that a node remembers for a task, and that one status can add to the history. */
+export const MAX_EXITS = 5;
 
 export type RestartPolicy = Readonly<{
   condition: RestartCondition;

@@ -1,6 +1,7 @@
 import type { LocalTaskJson } from '../../../../shared/docker/api/local-tasks.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
+import { restartsOf } from '../../../../shared/model/service/restart-policy.ts';
 import { slotName } from '../../../../shared/model/service/task-name.ts';
 import { reasonField } from '../../../../shared/reasons/encoding.ts';
 import { taskReason } from '../../../../shared/reasons/read.ts';
@@ -16,7 +17,7 @@ export function localTaskJson(local: LocalTask): LocalTaskJson {
     ServiceID: task.serviceId,
     ...(stack !== undefined && { Stack: stack }),
     State: stateOf(local),
-    Restarts: (status ?? task.status)?.restarts ?? 0,
+    Restarts: restartsOf(status ?? task.status),
     Detail: status?.err || (reason && status?.message) || implicitDetail(local),
     ...reasonField(reason),
   };

@@ -16,7 +16,7 @@ import type { Reason } from '../../../../shared/reasons/codes.ts';
 import { moveReason, stopReasonOf } from '../../../../shared/reasons/read.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { hostnameOf } from '../claims.ts';
-import { restartsInPlace } from '../reboot.ts';
+import { staysThroughReboot } from '../reboot.ts';
 import type { LocationView } from './copies.ts';
 import { activeTasks, type VolumeSet } from './volume-set.ts';
 
@@ -31,7 +31,9 @@ export function leavesForReboot(set: VolumeSet, node: Node | undefined): boolean
   if (!mountsDerivedVolume(taskSpecOf(member.service))) return false;
   if (set.locations.some(({ move }) => move?.phase === MovePhase.STOPPING)) return true;
   const pinnedIds = node.maintenance?.pinnedServiceIds ?? [];
-  return activeTasks(set).some((task) => !restartsInPlace(member.service, task, node, pinnedIds));
+  return activeTasks(set).some(
+    (task) => !staysThroughReboot(member.service, task, node, pinnedIds),
+  );
 }
 
 /** Reports whether a task was stopped for the final pass of a move or a carry, or for the replacement of its data. */
