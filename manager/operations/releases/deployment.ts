@@ -22,6 +22,7 @@ import {
 import { groupRenameRefusals } from './group-renames.ts';
 import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
 import { skippedResults } from './input-results.ts';
+import { withMigrationHolds } from './migration-holds.ts';
 import { withRunnableUndo } from './pending-steps.ts';
 import {
   checkRefusals,
@@ -57,7 +58,7 @@ export async function planDeployment(
   deployment: Deployment,
   facts: StackFacts,
 ): Promise<Plan> {
-  const { needs, atomic, ownVolumes, isEdit } = deployment;
+  const { atomic, ownVolumes, isEdit } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
   const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted, deployment);
@@ -71,6 +72,7 @@ export async function planDeployment(
   const inputs = skippedResults(deployment.skipped);
   const verdict =
     inputs.length > 0 ? storedVerdict({ inputs, addresses: [], omitted: 0 }) : undefined;
+  const needs = withMigrationHolds(draft.store, entries, deployment.needs);
   const origin = { ownVolumes, isEdit, envFiles, verdict };
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings, ...origin };
 }
