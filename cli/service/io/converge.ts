@@ -8,10 +8,14 @@ import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { warn } from '../../output/io/output.ts';
 import { lastOutput } from './service-logs.ts';
-import { watchServices } from './service-watch.ts';
+import { provenServices, watchServices } from './service-watch.ts';
 
 const CONVERGE_TIMEOUT_MS = 300_000;
-const TIMEOUTS_MS = { creation: CONVERGE_TIMEOUT_MS, update: 3_600_000, rollback: 3_600_000 };
+export const TIMEOUTS_MS = {
+  creation: CONVERGE_TIMEOUT_MS,
+  update: 3_600_000,
+  rollback: 3_600_000,
+};
 
 /**
  * Waits until a change of a service has finished and its tasks have survived the monitor period, as a deployment does.
@@ -41,7 +45,7 @@ export async function followChange(
 
 /**
  * Waits until a service has `replicas` tasks. `before` is the service before it was scaled. New tasks must survive the
- * monitor period, so this throws if they keep failing.
+ * monitor period unless their version has done so before, and this throws if they keep failing.
  */
 export async function followScaling(
   engine: Engine,
@@ -54,10 +58,9 @@ export async function followScaling(
   if (!addsTasks || PreStartStatus !== undefined) return converge(engine, ID);
   const { signal = new AbortController().signal } = engine;
   const rules = { withinMs: CONVERGE_TIMEOUT_MS, updated: new Set<string>(), ignoresUpdates: true };
+  const options = { ...rules, signal, proven: await provenServices(engine, [Spec.Name]) };
   const isOver = (all: ServiceStates) => isSettled(all, new Set());
-  unreadyWarnings(await watchServices(engine, [Spec.Name], { ...rules, signal }, isOver)).forEach(
-    warn,
-  );
+  unreadyWarnings(await watchServices(engine, [Spec.Name], options, isOver)).forEach(warn);
 }
 
 /** Waits until the desired number of tasks is running, or until a job completes. Shows progress on a terminal. */

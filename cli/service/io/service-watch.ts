@@ -10,6 +10,8 @@ import {
 } from '../../../shared/project/wait/wait.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
+import { repeat } from '../../follow/io/repeat.ts';
+import { isProven, withoutMonitorPeriod } from '../proven-version.ts';
 import { ProgressDisplay } from './progress-display.ts';
 import { lastOutput } from './service-logs.ts';
 
@@ -18,6 +20,8 @@ export type WatchOptions = WaitRules &
     signal: AbortSignal;
     /** If true, the tasks of all specs count, and an update in progress is neither awaited nor a failure. */
     ignoresUpdates?: boolean;
+    /** The result of `provenServices`. */
+    proven?: ReadonlySet<string>;
   }>;
 
 /**
@@ -39,8 +43,9 @@ export async function watchServices(
   const outcome = await follow<ServiceStates | WaitFailure>(operation, async (show) => {
     const found = await statesOf(engine, names, options.ignoresUpdates === true);
     const now = { monotonicMs: performance.now(), wallMs: Date.now() };
-    const { states, observations } = monitor(found, observed, now);
-    observed = observations;
+    const monitored = monitor(found, observed, now);
+    observed = monitored.observations;
+    const states = withoutMonitorPeriod(monitored.states, options.proven);
     const result = checkWait(states, isOver(states), options, times, now.monotonicMs);
     if (result.kind === 'over') return states;
     const all = [...states.values()];
@@ -53,6 +58,15 @@ export async function watchServices(
   if (!('kind' in outcome)) return outcome;
   const output = outcome.task ? await lastOutput(engine, outcome.task) : [];
   throw new Error([outcome.message, ...output].join('\n'));
+}
+
+/** Returns those of the services whose new tasks need no monitor period. */
+export async function provenServices(
+  engine: Engine,
+  names: readonly string[],
+): Promise<Set<string>> {
+  const states = await repeat(() => statesOf(engine, names, false), { signal: engine.signal });
+  return new Set(names.filter((name) => isProven(states.get(name), Date.now())));
 }
 
 async function statesOf(

@@ -4,10 +4,17 @@ import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts
 import type { FileJson, ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import { labelSecrets, withLabelSecrets } from '../../../shared/model/secret/versions.ts';
 import { fileVersion, originalName } from '../../../shared/project/resolve/file-version.ts';
+import { isSettled } from '../../../shared/project/wait/order.ts';
+import {
+  isOpen,
+  type ServiceState,
+  type ServiceStates,
+} from '../../../shared/project/wait/service-state.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { createOnce, repeat } from '../../follow/io/repeat.ts';
+import { createOnce, repeat, type Update } from '../../follow/io/repeat.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { updateService } from '../../service/io/change-service.ts';
+import { changeTogether } from '../../service/io/change-together.ts';
 import { confirmLosses } from '../../service/io/confirm-losses.ts';
 import { type WatchOptions, watchServices } from '../../service/io/service-watch.ts';
 import { replaceVolumeSecrets } from '../../volume/io/volume-update.ts';
@@ -26,7 +33,7 @@ import {
 const MAX_NAME_LENGTH = 64;
 
 /**
- * Rotates a secret or config. Creates a new version, updates the services to it one at a time, then the volumes and the
+ * Rotates a secret or config. Creates a new version, updates the services to it, then the volumes and the
  * backup schedule, and removes the unused versions. The original name then also refers to the new content, for future
  * services. An interrupted rotation resumes when it is run again.
  */
@@ -78,29 +85,17 @@ export async function rotate(
     const created = await create(own);
     id = (created ?? (await engine.get<FileJson>(`/${kind}s/${encodeURIComponent(own)}`))).ID;
   }
-  for (const { ID, Spec } of users) {
-    options.signal.throwIfAborted();
-    printLine(`Updating service ${Spec.Name}`);
-    const target = { id, name: own };
-    const rotated = ({ Spec: spec }: ServiceJson) =>
+  const target = { id, name: own };
+  await updateUsers(engine, users, options, {
+    change: ({ Spec: spec }) =>
       withFile(
         kind === 'secret' ? withLabelsUsing(spec, earlier, own) : spec,
         kind,
         replaced,
         target,
-      );
-    await updateService(engine, ID, {
-      change: rotated,
-      isApplied: (current) => !usedIds(current.Spec).some((each) => replaced.has(each)),
-    });
-    const watch = { ...options, updated: new Set([Spec.Name]) };
-    await watchServices(
-      engine,
-      [Spec.Name],
-      watch,
-      (states) => states.get(Spec.Name)?.reached.healthy === true,
-    );
-  }
+      ),
+    isApplied: (current) => !usedIds(current.Spec).some((each) => replaced.has(each)),
+  });
   const updated = users.map(({ Spec }) => Spec.Name);
   if (kind === 'secret' && earlier.length > 0) {
     const volumes = await replaceVolumeSecrets(engine, replaced, own);
@@ -132,6 +127,36 @@ export async function rotate(
       ? `No service was using a previous version of ${kind} ${name}`
       : `${kind} ${name} is now ${own} in ${updated.join(', ')}`,
   );
+}
+
+/** Updates each service as soon as its dependencies are ready, and then waits until all updates have completed. */
+async function updateUsers(
+  engine: Engine,
+  users: readonly ServiceJson[],
+  options: Omit<WatchOptions, 'updated'>,
+  update: Update<ServiceJson>,
+): Promise<void> {
+  const watched = new Set<string>();
+  // A service that was ready can still fail in its monitor period, so it stays watched.
+  const watch = (isOver: (states: ServiceStates) => boolean) =>
+    watchServices(engine, [...watched], { ...options, updated: watched }, isOver);
+  await changeTogether(engine, users, {
+    async begin({ ID, Spec }) {
+      options.signal.throwIfAborted();
+      printLine(`Updating service ${Spec.Name}`);
+      await updateService(engine, ID, update);
+      watched.add(Spec.Name);
+    },
+    async untilSomeFinish(active) {
+      const readyIn = (states: ServiceStates) =>
+        active.filter(({ Spec }) => states.get(Spec.Name)?.reached.healthy);
+      const hasFailed = (state: ServiceState) => state.failure !== undefined && isOpen(state);
+      const states = await watch((all) => readyIn(all).length > 0 && !all.values().some(hasFailed));
+      for (const [name, state] of states) if (!isOpen(state)) watched.delete(name);
+      return readyIn(states);
+    },
+  });
+  await watch((states) => isSettled(states, new Set()));
 }
 
 /** Replaces the earlier versions of a secret in the backup schedule. Returns false if the schedule uses none. */

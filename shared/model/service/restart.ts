@@ -19,7 +19,7 @@ function isJobService({ Spec }: ServiceJson): boolean {
 
 /**
  * Returns the services that the restart of a whole stack includes. Jobs and finished services, such as a migration, do
- * not run again. The oldest service is first, because a deployment creates the dependencies of a service before it.
+ * not run again. The oldest service is first.
  */
 export function longRunning(services: readonly ServiceJson[]): ServiceJson[] {
   const createdAtMs = ({ CreatedAt = '' }: ServiceJson) => Date.parse(CreatedAt);
