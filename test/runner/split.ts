@@ -31,6 +31,8 @@ export const NIGHTLY = [
   'test/e2e/git-shop.test.ts',
   // tutorial.test.ts, failures.test.ts, which deploys the shop, django.test.ts, and test/docs.
   'test/e2e/examples.test.ts',
+  // The visitors in django.test.ts, and gap.sim.test.ts.
+  'test/e2e/django-load.test.ts',
   // test/manager/operations/migration, and the migration in upgrade.test.ts.
   'test/e2e/migration-snapshot.test.ts',
   // test/shared/migrations/format-3, and the transfers in upgrade.test.ts.

@@ -45,6 +45,10 @@ export type Evidence = Readonly<{
   diagnosis: Diagnosis | undefined;
   /** Whether the diagnosis has lasted long enough to be worth a status of its own. */
   isDue: boolean;
+  /** The `ranMs` of the first of the probes in a row after which the process listened on a TCP port. */
+  listeningSinceMs: number | undefined;
+  /** Whether the process has listened for so long that its check may be waiting for connections from its peers. */
+  listensUnhealthy: boolean;
 }>;
 
 /** Returns the local TCP ports that the command of a health check connects to, as far as the command names them. */
@@ -69,11 +73,15 @@ export function withProbe(
   const sinceMs = isRepeated ? before.sinceMs : probe.ranMs;
   const countedMs = probe.ranMs - Math.max(sinceMs, nsToMs(check.startPeriodNs));
   const isCertain = isConclusive && probe.isUnhealthy && countedMs >= EVIDENCE_MS.certain;
+  const listeningSinceMs =
+    tcpPorts(probe.reachable).length > 0 ? (before?.listeningSinceMs ?? probe.ranMs) : undefined;
   return {
     finding,
     sinceMs,
     diagnosis: isRepeated ? { ...finding, ...(isCertain && { isCertain }) } : undefined,
     isDue: probe.ranMs - sinceMs >= EVIDENCE_MS.reported,
+    listeningSinceMs,
+    listensUnhealthy: probe.ranMs - (listeningSinceMs ?? probe.ranMs) >= EVIDENCE_MS.reported,
   };
 }
 

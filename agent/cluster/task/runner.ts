@@ -597,6 +597,8 @@ export class TaskRunner {
       ports: [...ports],
       healthy,
       ...(importing && { importing }),
+      ...(state === TaskState.STARTING &&
+        this.#process?.listensUnhealthy && { listensUnhealthy: true }),
       ...(interrupted.length > 0 && { incompleteData: { paths: [...interrupted] } }),
       ...(keptFiles.length > 0 && { keptFiles: { files: [...keptFiles] } }),
       ...(state === TaskState.RUNNING && this.#process?.isUnchecked && { unchecked: true }),

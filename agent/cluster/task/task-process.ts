@@ -70,7 +70,7 @@ type TaskProcessOptions = Readonly<{
   onPortsChanged: () => void;
   /** Called when `listeners` or `isSilent` of a ready task has changed. */
   onListenersChanged: () => void;
-  /** Called when `diagnosis` has changed. */
+  /** Called when `diagnosis` or `listensUnhealthy` has changed. */
   onDiagnosis: () => void;
   /** Called when `isImporting` has become false. */
   onImportEnded: () => void;
@@ -163,6 +163,10 @@ export class TaskProcess {
     return this.#server ?? (this.#evidence?.isDue ? this.#evidence.diagnosis : undefined);
   }
 
+  get listensUnhealthy(): boolean {
+    return this.#evidence?.listensUnhealthy === true;
+  }
+
   taskChanged(): void {
     this.#portWatch?.taskChanged();
     this.#onTaskChanged();
@@ -187,11 +191,11 @@ export class TaskProcess {
   }
 
   #addEvidence(probe: FailedProbe, check: Healthcheck): void {
-    const before = this.diagnosis;
+    const [before, listenedUnhealthy] = [this.diagnosis, this.listensUnhealthy];
     this.#evidence = withProbe(this.#evidence, probe, check);
     const after = this.diagnosis;
-    if (before?.code !== after?.code || before?.isCertain !== after?.isCertain)
-      this.#options.onDiagnosis();
+    const isSame = before?.code === after?.code && before?.isCertain === after?.isCertain;
+    if (!isSame || listenedUnhealthy !== this.listensUnhealthy) this.#options.onDiagnosis();
   }
 
   /**

@@ -32,6 +32,7 @@ import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { allowedServices } from '../services/allow-from.ts';
+import type { GapPhase } from '../services/planned-gap.ts';
 import { holdsConnections } from '../services/scaling.ts';
 import { isDown, isJoining } from './node-state.ts';
 
@@ -147,8 +148,8 @@ function hostNamesOf(task: Task, aliases: readonly string[], onlineNode: boolean
   ].filter((name) => name !== '');
 }
 
-/** Returns a service's virtual IP on a network, or undefined if it has none there. */
-export function vipOf(service: Service, network: Network): ServiceVip | undefined {
+/** Returns a service's virtual IP on a network, or undefined if it has none there. `gap` is the result of `plannedGapOf`. */
+export function vipOf(service: Service, network: Network, gap?: GapPhase): ServiceVip | undefined {
   const vips = service.endpoint?.virtualIps.filter((each) => each.networkId === network.id) ?? [];
   if (vips.length === 0) return undefined;
   const { address, address6 } = byFamily(vips.map((vip) => vip.address));
@@ -157,8 +158,10 @@ export function vipOf(service: Service, network: Network): ServiceVip | undefine
   const ports = isIngress(network) ? (service.endpoint?.ports.filter(isIngressPort) ?? []) : [];
   const loopbackPorts = ports.filter(hasHostAddress);
   const stack = isIngress(network) ? undefined : service.spec?.labels[STACK_LABEL];
-  const hold = holdsConnections(service);
-  const reachesStarting = !hold && !isIngress(network) && hasComposeLifecycle(service.spec?.labels);
+  const awaitsReady = holdsConnections(service) || gap === 'replacing';
+  const hold = awaitsReady || gap !== undefined;
+  const reachesStarting =
+    !awaitsReady && !isIngress(network) && hasComposeLifecycle(service.spec?.labels);
   const attachments = service.spec?.task?.networks ?? [];
   const isThisNetwork = (target: string) => target === network.id || target === network.spec?.name;
   return {

@@ -1,22 +1,18 @@
 import { isShoalError } from '../../../shared/errors.ts';
 import type { HttpRoute, ServiceRoutes } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { ClusterSpec, Node, Service } from '../../../shared/gen/shoal/v1/objects.ts';
-import { MovePhase, type Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { estimatedLoadMs, parseHtpasswd } from '../../../shared/model/http/htpasswd.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import { isInternal } from '../../../shared/model/http/internal-routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
-import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import type { ReadView } from '../../store/types.ts';
 import { textData } from '../secret-data.ts';
 import { canarySplitOf } from '../services/canary.ts';
+import { plannedGapOf } from '../services/planned-gap.ts';
 import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
-import { nameOf } from '../volumes/locations/bindings.ts';
-import { wasStoppedForMove } from '../volumes/locations/placed.ts';
-import { isActive } from '../volumes/locations/volume-set.ts';
 import { internalAddressesOf } from './internal-routes.ts';
-import { awaitsFirstListener, notListeningIds, servesRoutes } from './route-readiness.ts';
+import { awaitsFirstListener, notListeningIds } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';
 
 type Hashes = Record<string, string>;
@@ -37,7 +33,6 @@ export function proxyNodeFilter(
 export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes | undefined {
   const routes = routesOfSpec(service.spec);
   if (routes.length === 0) return undefined;
-  const state = service.updateStatus?.state;
   const canary = canarySplitOf(view, service);
   const tasks = [...view.tasksOfService(service.id)];
   const taskIds = notListeningIds(tasks);
@@ -46,13 +41,10 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
     routes: routes.map((route) => withHashes(view, route)),
-    // An update or a move that stops a task before it starts the new one can leave the service without a backend.
     hold:
       holdsConnections(service) ||
-      state === 'updating' ||
-      state === 'rollback_started' ||
-      awaitsFirstListener(tasks) ||
-      movesWithVolume(view, service, tasks),
+      plannedGapOf(view, service) !== undefined ||
+      awaitsFirstListener(tasks),
     ...(canary && { canary }),
     ...(queuesByDefault(service) && { queuesByDefault: true }),
     ...(internal && { internal }),
@@ -74,19 +66,6 @@ export function internalRoutesOf(all: ServiceRoutes): ServiceRoutes | undefined 
     basicAuth: undefined,
   }));
   return { ...all, routes };
-}
-
-/** Reports whether a volume of the service is being copied, or the task that follows it does not serve yet. */
-function movesWithVolume(view: ReadView, service: Service, tasks: readonly Task[]): boolean {
-  const locations = view.byKey('location', 'service', nameOf(service));
-  if (locations.length === 0) return false;
-  if (locations.some(({ move }) => move !== undefined && move.phase !== MovePhase.WAITING))
-    return true;
-  return [...Map.groupBy(tasks, ({ slot }) => slot).values()].some((ofSlot) => {
-    const [next, previous] = ofSlot.sort(newestFirst);
-    const isStarting = next !== undefined && isActive(next) && !servesRoutes(next);
-    return isStarting && previous !== undefined && wasStoppedForMove(previous);
-  });
 }
 
 /** Returns the time in which a proxy loads the users of these routes. Routes with the same users share one list. */

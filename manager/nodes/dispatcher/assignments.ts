@@ -33,6 +33,7 @@ import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
 import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
 import { getOrCreate, NodeDependencies, removeMember } from './node-dependencies.ts';
+import { PlannedGaps } from './planned-gaps.ts';
 import { ProxyItems } from './proxy-items.ts';
 import { ReservedNames } from './reserved-names.ts';
 import { Samplings } from './samplings.ts';
@@ -90,6 +91,7 @@ export class AssignmentIndex implements TopicContent {
   readonly #samplings: Samplings;
   readonly #proxy: ProxyItems;
   readonly #reservedNames: ReservedNames;
+  readonly #gaps: PlannedGaps;
   readonly #encoded = new EncodedItems();
 
   /**
@@ -109,6 +111,7 @@ export class AssignmentIndex implements TopicContent {
     this.#reservedNames = new ReservedNames(view, (networkId, serviceId) =>
       this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE),
     );
+    this.#gaps = new PlannedGaps(view);
     this.#proxy = new ProxyItems(view, {
       itemChanged: (topic, key) => {
         this.#encoded.forget(key);
@@ -238,7 +241,12 @@ export class AssignmentIndex implements TopicContent {
   apply(batch: ChangeBatch): void {
     for (const change of batch.changes) this.#applyOne(change);
     this.#reservedNames.apply(batch);
-    this.#proxy.apply(batch);
+    const changedGaps = this.#gaps.apply(batch);
+    for (const serviceId of changedGaps) {
+      for (const networkId of networksWithVip(this.#view.get('service', serviceId)))
+        this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE);
+    }
+    this.#proxy.apply(batch, changedGaps);
   }
 
   #applyOne(change: Change): void {

@@ -8,6 +8,7 @@ import {
   vipOf,
 } from '../../model/nodes/items.ts';
 import { withoutCopy } from '../../model/secret-data.ts';
+import { plannedGapOf } from '../../model/services/planned-gap.ts';
 import { samplingOf } from '../../model/services/scaling.ts';
 import { drillTask, isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -53,7 +54,7 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
     case 'vip': {
       const network = view.get('network', first);
       const service = view.get('service', second);
-      const value = service && network && vipOf(service, network);
+      const value = service && network && vipOf(service, network, plannedGapOf(view, service));
       return value && { $case: 'vip', value };
     }
     default: {

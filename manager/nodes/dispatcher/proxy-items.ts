@@ -3,7 +3,6 @@ import type { Node, RouteCertificate } from '../../../shared/gen/shoal/v1/object
 import { sameValue } from '../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import { isPublic } from '../../../shared/model/http/internal-routes.ts';
-import { boundServices } from '../../../shared/model/volume/copy-records.ts';
 import { INTERNAL_PROXY_KEY, keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
 import type { Item } from '../../model/nodes/items.ts';
 import { hostCertificateOf, httpChallengeOf } from '../../model/routes/certificates.ts';
@@ -66,8 +65,9 @@ export class ProxyItems {
     return this.#public.items.get(key) ?? this.#internal.items.get(key);
   }
 
-  apply({ changes }: ChangeBatch): void {
-    const services = new Set<string>();
+  /** `changedGaps` has the ids of the services whose planned gap has changed with the batch. */
+  apply({ changes }: ChangeBatch, changedGaps: readonly string[]): void {
+    const services = new Set(changedGaps);
     for (const change of changes) this.#applyOne(change, services);
     for (const id of services) this.#serviceChanged(id);
     if (this.#topics.some((topic) => topic.services.size > 0 !== (topic.accepts !== undefined))) {
@@ -80,15 +80,9 @@ export class ProxyItems {
     if (change.table === 'service') {
       services.add(change.object.id);
     } else if (change.table === 'task') {
-      // The canary split depends on the service's tasks.
+      // The canary split and the hold depend on the service's tasks.
       const { serviceId } = change.object;
       if (this.#isRouted(serviceId)) services.add(serviceId);
-    } else if (change.table === 'location') {
-      // The proxies hold requests while a volume moves.
-      for (const name of boundServices(change.object)) {
-        const id = this.#view.byName('service', name)?.id ?? '';
-        if (this.#isRouted(id)) services.add(id);
-      }
     } else if (change.table === 'secret') {
       const name = change.object.spec?.name ?? '';
       for (const { id } of this.#view.byKey('service', 'routeSecret', name)) services.add(id);

@@ -282,6 +282,7 @@ function changesOf({ task, stored, removed }: Entry): StoreAction[] {
     task.ports !== stored.ports ||
     task.restartsInPlace !== stored.restartsInPlace ||
     task.wasGivenUp !== stored.wasGivenUp ||
+    task.isGapExpired !== stored.isGapExpired ||
     task.restartRequest !== stored.restartRequest
   )
     return [updateAction('task', task)];

@@ -7,6 +7,7 @@ import { leftFilesUntilMs } from '../../model/services/left-files.ts';
 import { isAwaitedWriter } from '../../safety/writers.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { superviseGap } from './gap.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { holdsVolume } from './volumes.ts';
 
@@ -46,6 +47,7 @@ export function reapSlot(
   updating: boolean,
 ): void {
   const limit = historyLimit(slot, context, updating);
+  const gapOpener = superviseGap(draft, slot, context);
   let kept = 0;
   for (const entry of slot.entries) {
     if (entry.removed) continue;
@@ -58,7 +60,7 @@ export function reapSlot(
     }
     const neverRan = !isWanted(entry.task.desiredState) && observed(entry) < TaskState.ASSIGNED;
     kept += 1;
-    const surplus = limit >= 0 && kept > limit;
+    const surplus = limit >= 0 && kept > limit && entry !== gapOpener;
     const ended =
       isTerminal(observed(entry)) && !isWanted(entry.task.desiredState) && !isResult(draft, entry);
     const keptUntilMs = surplus ? leftFilesUntilMs(entry.task, context.cluster.adjust) : 0;

@@ -39,3 +39,10 @@ export async function setTitle(directory: string, title: string): Promise<void> 
   const variables = await readFile(path, 'utf8');
   await writeFile(path, variables.replace(/(?<=^SITE_TITLE=).*/m, title));
 }
+
+/** Changes the code of a copy, so that the title of its page ends with `version`. `web` and `worker` run that code. */
+export async function setVersion(directory: string, version: string): Promise<void> {
+  const path = 'uploads/templates/uploads/index.html';
+  const template = await readFile(join(EXAMPLE, path), 'utf8');
+  await writeFile(join(directory, path), template.replace('</title>', ` ${version}</title>`));
+}

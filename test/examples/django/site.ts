@@ -20,8 +20,10 @@ type Reply = Readonly<{ status: number; headers: http.IncomingHttpHeaders; body:
 export class Site {
   readonly #address: string;
   readonly #origin: URL;
+  readonly #timeoutMs: number;
 
-  constructor(address: string, through: keyof typeof ORIGINS) {
+  constructor(address: string, through: keyof typeof ORIGINS, timeoutMs = TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
     this.#address = address;
     this.#origin = new URL(ORIGINS[through]);
   }
@@ -90,7 +92,7 @@ export class Site {
       method: body === undefined ? 'GET' : 'POST',
       headers: { ...headers, host },
       agent: false,
-      signal: AbortSignal.timeout(TIMEOUT_MS),
+      signal: AbortSignal.timeout(this.#timeoutMs),
       servername: hostname,
       // The certificate is from the test cluster's own authority.
       rejectUnauthorized: false,

@@ -624,7 +624,10 @@ export interface ServiceVip {
   aliases: string[];
   /** Ports published in ingress mode. Set only on the ingress network. */
   ports: PortConfig[];
-  /** If true, connections are held and reported (`Knock`) instead of refused while the service has no backend. */
+  /**
+   * If true, connections are held and reported (`Knock`) instead of refused while the service has no backend. It is set
+   * for a service that scales to zero, and during a planned gap.
+   */
   hold: boolean;
   /** The IPv6 virtual IP, if the network has IPv6 and the service is in vip mode. */
   address6?:

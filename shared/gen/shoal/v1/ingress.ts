@@ -36,7 +36,7 @@ export interface ServiceRoutes {
   serviceId: string;
   serviceName: string;
   routes: HttpRoute[];
-  /** If true, the service scales to zero. The proxy then holds requests while there is no backend, and reports them. */
+  /** If true, the proxy holds requests while there is no backend, and reports them. */
   hold: boolean;
   /** Set while the canary tasks of an update receive a fixed share of the requests. */
   canary?:

@@ -342,7 +342,11 @@ export interface TaskStatus {
     | number
     | undefined;
   /** Set once the download that `Task.next_image` requests has ended. */
-  nextImage?: NextImageResult | undefined;
+  nextImage?:
+    | NextImageResult
+    | undefined;
+  /** Set while a STARTING task has been failing its health check for several seconds although it listens on a TCP port. */
+  listensUnhealthy?: boolean | undefined;
 }
 
 export interface FailureMoves {
@@ -512,6 +516,13 @@ export interface Task {
    * on another node. The node then reports `has_files`.
    */
   wasGivenUp?:
+    | boolean
+    | undefined;
+  /**
+   * Set if the task's stop has opened a planned gap, and its slot has not had a ready task again in time. The nodes then
+   * stop holding the service's connections.
+   */
+  isGapExpired?:
     | boolean
     | undefined;
   /** The cluster volumes that the scheduler assigned to the task. */
@@ -3418,6 +3429,7 @@ function createBaseTaskStatus(): TaskStatus {
     isExhausted: undefined,
     restartDelayMs: undefined,
     nextImage: undefined,
+    listensUnhealthy: undefined,
   };
 }
 
@@ -3494,6 +3506,9 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     }
     if (message.nextImage !== undefined) {
       NextImageResult.encode(message.nextImage, writer.uint32(322).fork()).join();
+    }
+    if (message.listensUnhealthy !== undefined) {
+      writer.uint32(560).bool(message.listensUnhealthy);
     }
     return writer;
   },
@@ -3703,6 +3718,14 @@ export const TaskStatus: MessageFns<TaskStatus> = {
             message.nextImage = NextImageResult.decode(reader, reader.uint32());
             continue;
           }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.listensUnhealthy = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3762,6 +3785,7 @@ export const TaskStatus: MessageFns<TaskStatus> = {
     message.nextImage = (object.nextImage !== undefined && object.nextImage !== null)
       ? NextImageResult.fromPartial(object.nextImage)
       : undefined;
+    message.listensUnhealthy = object.listensUnhealthy ?? undefined;
     return message;
   },
 };
@@ -4642,6 +4666,7 @@ function createBaseTask(): Task {
     exitOf: undefined,
     failureMoves: undefined,
     wasGivenUp: undefined,
+    isGapExpired: undefined,
     volumes: undefined,
     nextImage: undefined,
     localVolumes: undefined,
@@ -4739,6 +4764,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.wasGivenUp !== undefined) {
       writer.uint32(224).bool(message.wasGivenUp);
+    }
+    if (message.isGapExpired !== undefined) {
+      writer.uint32(560).bool(message.isGapExpired);
     }
     if (message.volumes !== undefined) {
       TaskVolumes.encode(message.volumes, writer.uint32(242).fork()).join();
@@ -5009,6 +5037,14 @@ export const Task: MessageFns<Task> = {
             message.wasGivenUp = reader.bool();
             continue;
           }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.isGapExpired = reader.bool();
+            continue;
+          }
           case 30: {
             if (tag !== 242) {
               break;
@@ -5123,6 +5159,7 @@ export const Task: MessageFns<Task> = {
       ? FailureMoves.fromPartial(object.failureMoves)
       : undefined;
     message.wasGivenUp = object.wasGivenUp ?? undefined;
+    message.isGapExpired = object.isGapExpired ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
       : undefined;

@@ -77,3 +77,16 @@ for (const [title, situation, code] of [
     t.like(diagnosisAfter(3600, situation), { code, isCertain: undefined });
   });
 }
+
+test('withProbe() reports a process that has listened for five seconds while its check fails', (t) => {
+  const none = new Set<string>();
+  const probe = { output: '', isUnhealthy: false, loopback: none, servicePorts: none };
+  let evidence: Evidence | undefined;
+  const results = [false, false, true, true, true, false, true].map((isListening, at) => {
+    const reachable = isListening ? new Set(['2380/tcp']) : none;
+    const check = { test: ['CMD', 'false'], startPeriodNs: 0 };
+    evidence = withProbe(evidence, { ...probe, reachable, ranMs: at * 3_000 }, check);
+    return evidence.listensUnhealthy;
+  });
+  t.deepEqual(results, [false, false, false, false, true, false, false]);
+});

@@ -2,7 +2,11 @@ import test from 'ava';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction, removeAction, updateAction } from '../../../../manager/store/tables.ts';
 import type { TableName, Tables } from '../../../../manager/store/types.ts';
-import { RouteCertificate, UpdateStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  RouteCertificate,
+  TaskState,
+  UpdateStatus,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ManualClock } from '../../../support/manual-clock.ts';
 import {
@@ -10,6 +14,7 @@ import {
   nodeFixture,
   secretFixture,
   serviceFixture,
+  taskFixture,
 } from '../../../support/objects.ts';
 import fc from '../../../support/properties.ts';
 import { applyDirect } from '../../../support/store.ts';
@@ -145,8 +150,8 @@ test('a change sends only its own item, and counts as pending until it is sent',
   t.false(agent.session?.outbox.pending);
 });
 
-test('a route has the hashes of its secret, and holds requests during an update', async (t) => {
-  const { clock, manager, put } = setUp();
+test('a route has the hashes of its secret, and holds requests during a planned gap', async (t) => {
+  const { clock, manager, put, remove } = setUp();
   const service = routed('s', 80, { 'shoal.http.basic-auth': 'users' });
   const agent = new Agent('n0').connect(manager);
   const item = async () => {
@@ -161,8 +166,16 @@ test('a route has the hashes of its secret, and holds requests during an update'
   t.deepEqual(await item(), [{}, false]);
   put('secret', secretFixture({ spec: { name: 'users', data: Buffer.from(`ann:${HASH}`) } }));
   t.deepEqual(await item(), [{ ann: HASH }, false]);
-  put('service', { ...service, updateStatus: UpdateStatus.fromPartial({ state: 'updating' }) });
+  const endpoint = { ports: [], virtualIps: [{ networkId: 'ingress', address: '10.0.0.2/24' }] };
+  const updateStatus = UpdateStatus.fromPartial({ state: 'updating' });
+  put('service', { ...service, endpoint, updateStatus });
+  t.deepEqual(await item(), [{ ann: HASH }, false]);
+  const status = { state: TaskState.RUNNING, healthy: true };
+  const desiredState = TaskState.SHUTDOWN;
+  put('task', taskFixture({ serviceId: 's', nodeId: 'n1', slot: 1, desiredState, status }));
   t.deepEqual(await item(), [{ ann: HASH }, true]);
+  remove('node', 'n1');
+  t.deepEqual(await item(), [{ ann: HASH }, false]);
 });
 
 test('a node that serves no host names gets the internal routes, without ports or certificates', async (t) => {
