@@ -518,6 +518,10 @@ export interface Task {
   wasGivenUp?:
     | boolean
     | undefined;
+  /** The id of the container whose files the task starts with. Set if a restart finds that the slot's task has ended. */
+  filesOf?:
+    | string
+    | undefined;
   /**
    * Set if the task's stop has opened a planned gap, and its slot has not had a ready task again in time. The nodes then
    * stop holding the service's connections.
@@ -4666,6 +4670,7 @@ function createBaseTask(): Task {
     exitOf: undefined,
     failureMoves: undefined,
     wasGivenUp: undefined,
+    filesOf: undefined,
     isGapExpired: undefined,
     volumes: undefined,
     nextImage: undefined,
@@ -4764,6 +4769,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.wasGivenUp !== undefined) {
       writer.uint32(224).bool(message.wasGivenUp);
+    }
+    if (message.filesOf !== undefined) {
+      writer.uint32(234).string(message.filesOf);
     }
     if (message.isGapExpired !== undefined) {
       writer.uint32(560).bool(message.isGapExpired);
@@ -5037,6 +5045,14 @@ export const Task: MessageFns<Task> = {
             message.wasGivenUp = reader.bool();
             continue;
           }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.filesOf = reader.string();
+            continue;
+          }
           case 70: {
             if (tag !== 560) {
               break;
@@ -5159,6 +5175,7 @@ export const Task: MessageFns<Task> = {
       ? FailureMoves.fromPartial(object.failureMoves)
       : undefined;
     message.wasGivenUp = object.wasGivenUp ?? undefined;
+    message.filesOf = object.filesOf ?? undefined;
     message.isGapExpired = object.isGapExpired ?? undefined;
     message.volumes = (object.volumes !== undefined && object.volumes !== null)
       ? TaskVolumes.fromPartial(object.volumes)
