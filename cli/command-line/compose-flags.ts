@@ -26,7 +26,7 @@ const NO_ANSI = 'omit it. For plain output, set TERM=dumb and NO_COLOR=1, or red
 const GRACE_PERIOD = 'set stop_grace_period in the Compose file';
 const FOLLOW = 'a deployment shows no logs: run "shoal logs --follow" afterwards';
 const EXIT_CODE =
-  'use "shoal run SERVICE" for the exit code of a command, or --atomic to roll back after a failure';
+  'use "shoal run SERVICE" for the exit code of a command. A failed deployment is rolled back by default';
 const DEPLOY_FIRST = 'the task uses the deployed image, so run "shoal deploy" first';
 const IN_THE_FILE = 'set it for the service in the Compose file, and run "shoal deploy"';
 const FORWARD = 'a one-off task has no ports: use "shoal port-forward" for a running service';

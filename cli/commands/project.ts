@@ -17,7 +17,7 @@ export const deploy = command({
   takes: '[STACK]',
   flags: DEPLOY_FLAGS,
   waits: true,
-  examples: ['shoal deploy', 'shoal deploy --atomic --prune', 'shoal deploy --environment staging'],
+  examples: ['shoal deploy', 'shoal deploy --prune', 'shoal deploy --environment staging'],
   run({ engine, flags, rest }) {
     return deployStack({ engine, flags, rest }, async (project, name) => {
       if (rest.length > 0) await rejectServiceName(engine, project, name);

@@ -5,7 +5,7 @@ import { completions } from '../../shared/model/jobs/completions.ts';
 import { expectedTasks } from '../../shared/model/service/expected-tasks.ts';
 import { MAX_EXPIRY_MS, noteOf } from '../../shared/project/steps/release-limits.ts';
 import { BUILD_ON_FLAG, parseBuildPlace } from '../build/build-options.ts';
-import { oneArgument, requireArguments, UsageError } from '../command-line/arguments.ts';
+import { oneArgument, requireArguments, switchOf, UsageError } from '../command-line/arguments.ts';
 import { type Call, command, type Flags, type Group } from '../command-line/command.ts';
 import { parseTimeoutMs, TIMEOUT_FLAG } from '../command-line/timeout-flag.ts';
 import type { Engine } from '../engine/io/engine.ts';
@@ -85,7 +85,10 @@ export const DEPLOY_FLAGS = {
   ...NO_COLOR,
   ...RELEASE_FLAGS,
   ...DETACH,
-  atomic: { about: 'Roll back all services if one of them fails' },
+  atomic: {
+    about: 'Roll back even a failed first deployment, which removes its services and their logs',
+  },
+  'no-atomic': { about: 'Keep a failed release for inspection instead of rolling it back' },
   ...NOTE,
   expires: {
     value: 'DURATION',
@@ -107,7 +110,7 @@ export async function deployStack(
     detach: flags.detach ?? false,
     withinMs: parseTimeoutMs(flags.timeout),
     timeoutMs: releaseTimeoutMs(flags.timeout),
-    atomic: flags.atomic,
+    atomic: switchOf(flags, 'atomic'),
     allowDowntime: flags['allow-downtime'],
     allowSharedVolumes: flags['allow-shared-volumes'],
     note: flags.note && noteOf(flags.note),
@@ -134,7 +137,7 @@ const deployCommand = command({
   flags: DEPLOY_FLAGS,
   examples: [
     'shoal stack deploy -c compose.yaml shop',
-    'shoal stack deploy --atomic --note "$(git rev-parse --short HEAD)" shop',
+    'shoal stack deploy --note "$(git rev-parse --short HEAD)" shop',
     'shoal stack deploy --expires 72h shop-pr-12',
     'shoal stack deploy -c compose.yaml -c production.yaml --prune shop',
   ],

@@ -46,7 +46,7 @@ export function openQuestions(
     ...upgradedDatabases(transition).map((name) =>
       question(
         `database-${name}`,
-        `The database ${name} gets a new image, which can convert its data. A failure of this commit is therefore not rolled back`,
+        `The database ${name} gets a new image, which can convert its data. If this commit fails, the database may therefore not be rolled back`,
       ),
     ),
     ...unsetVariables.map((name) =>

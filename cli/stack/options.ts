@@ -14,7 +14,8 @@ type Unattended = Readonly<{
   builder(build: ServiceBuilder, loaded: LoadedStack): ServiceBuilder;
   /** Throws unless the plan can be applied. It is called before anything but images is created. */
   review(change: StackChange, findings: readonly Finding[]): Promise<void>;
-  isAtomic(change: StackChange): boolean;
+  /** Returns undefined to leave the choice to the managers. */
+  isAtomic(change: StackChange): Promise<boolean | undefined>;
 }>;
 
 export type DeployOptions = FollowOptions &

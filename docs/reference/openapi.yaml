@@ -727,7 +727,7 @@ paths:
                 Source:
                   $ref: '#/components/schemas/StackSource'
                 Atomic:
-                  description: Rolls back all services if one fails.
+                  description: Whether a failure rolls back all services. By default it does, unless the stack has no working version yet.
                   type: boolean
                 AllowSharedVolumes:
                   description: Lets a service start to write a volume or a host path that another stack writes.
@@ -1001,7 +1001,7 @@ paths:
                 Source:
                   $ref: '#/components/schemas/StackSource'
                 Atomic:
-                  description: Rolls back all services if one fails.
+                  description: Whether a failure rolls back all services. By default it does, unless the stack has no working version yet.
                   type: boolean
                 AllowSharedVolumes:
                   description: Lets a service start to write a volume or a host path that another stack writes.

@@ -68,6 +68,15 @@ const TABLE = {
     requiredInLog: false,
     requiresAllNodes: true,
   },
+  'default-rollback': {
+    title: 'the rollback of a failed release by default',
+    usage:
+      'Automatic. Until all managers support the feature, `shoal deploy` rolls back only with `--atomic`.',
+    since: '0.8.0',
+    // An older leader would restore a rotated secret, or start an older image on a database's converted files.
+    detect: {},
+    requiredInLog: false,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

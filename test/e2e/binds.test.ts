@@ -121,7 +121,7 @@ test.serial('a file that a node has kept is named by the plan or by the verdict'
   t.deepEqual(await inAll(3, 'cat /app/conf'), ['c2', 'c2', 'c2']);
 
   await deploy('c2', 1);
-  await t.throwsAsync(deploy('bad', 1, '--atomic'), {
+  await t.throwsAsync(deploy('bad', 1), {
     message:
       /Not applied: file \.\/src\/conf .*rollback kept --overwrite-file[\s\S]*rolled back, except/,
   });

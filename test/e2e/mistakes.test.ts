@@ -102,13 +102,18 @@ function shoal(cwd: string, ...args: string[]): Promise<{ code: number; output: 
   });
 }
 
-async function deploy(stack: string, source: Source, mistake: Partial<Mistake> = {}) {
+async function deploy(
+  stack: string,
+  source: Source,
+  mistake: Partial<Mistake> = {},
+  ...flags: string[]
+) {
   const directory = join(projects, stack);
   await mkdir(directory, { recursive: true });
   for (const [name, content] of Object.entries(filesOf(source, mistake)))
     await writeFile(join(directory, name), content, { mode: mistake.fileMode ?? 0o755 });
   // The timeout only stops a broken test.
-  return shoal(directory, 'stack', 'deploy', '--timeout', '6m', stack);
+  return shoal(directory, 'stack', 'deploy', '--timeout', '6m', ...flags, stack);
 }
 
 /** Returns the time of the first exit of the stack's service. */
@@ -190,7 +195,7 @@ test('a deployment that is repeated after its cause has gone succeeds, and ends 
       },
     });
     t.like(await deploy('again', version('1')), { code: 0 });
-    t.like(await deploy('again', version('2')), { code: 1 });
+    t.like(await deploy('again', version('2'), {}, '--no-atomic'), { code: 1 });
     await writeFile(join(gate, 'open'), '');
     // A task that has started before the file existed must not fail during the next deployment.
     await until('the new version to listen', async () => {

@@ -119,17 +119,7 @@ test.serial(
     const sql =
       "do 'begin while not exists (select from pg_class where relname = ''go'') loop perform pg_sleep(0.1); end loop; end'";
     const file = await composeFile({ version: 2, sql, isWorkerBroken: true });
-    const args = [
-      CLI,
-      '-H',
-      `unix://${manager.socket}`,
-      'stack',
-      'deploy',
-      '--atomic',
-      '-c',
-      file,
-      'shop',
-    ];
+    const args = [CLI, '-H', `unix://${manager.socket}`, 'stack', 'deploy', '-c', file, 'shop'];
     const client = spawn(process.execPath, args, { stdio: 'ignore' });
     const exited = once(client, 'exit');
     const isMigrating = "select count(*) from pg_stat_activity where query like 'do %'";
@@ -158,12 +148,11 @@ test.serial(
     const stopLoad = await askHosts(cluster, manager, survivors, '8080/');
     await t.throwsAsync(deploy({ version: 3, sql: 'alter table missing add x int' }), {
       code: 1,
-      message: /pre_start step 1 of 1 failed[\s\S]*relation "missing" does not exist/,
+      message:
+        /pre_start step 1 of 1 failed[\s\S]*relation "missing" does not exist[\s\S]*rolled back/,
     });
-    t.deepEqual([await webTasks(), await page()], [before, '1']);
-    await cluster.shoal(manager, 'stack', 'rollback', 'shop');
     t.deepEqual((await stopLoad()).failed, []);
-    t.deepEqual((await history()).slice(3), ['deploy failed shop_web', 'rollback deployed']);
+    t.deepEqual((await history()).slice(3), ['deploy failed shop_web', 'undo deployed']);
     t.deepEqual([await webTasks(), await page(), await migrations()], [before, '1', '1 2']);
   },
 );

@@ -218,9 +218,9 @@ volumes:
 test.serial('pre_start steps run once, and a failure leaves the old version running', async (t) => {
   const host = cluster.host(1);
   const file = join(folder, 'migrating.yaml');
-  const deploy = async (text: string) => {
+  const deploy = async (text: string, ...flags: string[]) => {
     await writeFile(file, text);
-    return cluster.shoal(host, 'stack', 'deploy', '-c', file, 'steps');
+    return cluster.shoal(host, 'stack', 'deploy', '-c', file, ...flags, 'steps');
   };
   /** Runs a command in the only replica, and returns its output. */
   const inReplica = async (script: string) => {
@@ -238,7 +238,7 @@ test.serial('pre_start steps run once, and a failure leaves the old version runn
   t.is(await news(), 'version 1\nmigrate 1 secret\nseed 1\n');
 
   await inReplica('echo table is locked >/data/block');
-  await t.throwsAsync(deploy(migrating(2)), {
+  await t.throwsAsync(deploy(migrating(2), '--no-atomic'), {
     message: /pre_start step 2 of 2 failed: .*exit \(1\)\nLast log lines:\n {2}table is locked/,
   });
   t.like((await cluster.api(host, 'GET', '/services/steps_web/failures')).body, {

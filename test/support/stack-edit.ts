@@ -35,6 +35,20 @@ export async function editStack(
   return edit;
 }
 
+/** Like `editStack`, but a failed release stays, as after `shoal deploy --no-atomic`. */
+export function editWithoutUndo(
+  engine: Engine,
+  stack: string,
+  change: (base: Source) => Source,
+): Promise<PreparedEdit> {
+  const post = (path: string, body: object) =>
+    engine.post(path, path.includes('/releases') ? { ...body, Atomic: false } : body);
+  const keeping = new Proxy(engine, {
+    get: (target, key) => (key === 'post' ? post : Reflect.get(target, key).bind(target)),
+  });
+  return editStack(keeping, stack, change);
+}
+
 export async function untilReleased(engine: Engine, stack: string): Promise<void> {
   await until(`the end of the release of ${stack}`, async () => {
     const [newest] = await engine.get<ReleaseJson[]>(`/stacks/${stack}/releases`);

@@ -9,6 +9,7 @@ import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { planLines } from '../../../shared/project/plan/text.ts';
 import { ImageLookups } from '../../../shared/project/resolve/image-lookups.ts';
+import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
 import {
   DEFAULT_RELEASE_TIMEOUT_MS,
   noteOf,
@@ -108,7 +109,11 @@ async function deployCommit(
         );
       },
       review: (change, findings) => review(engine, job, change, findings, options),
-      isAtomic: (change) => upgradedDatabases(change.planInput.transition).length === 0,
+      // A manager of 0.7.0 rolls back only on request, and then also a database.
+      isAtomic: async ({ planInput }) =>
+        (await clusterFeatures(engine)).has('default-rollback')
+          ? undefined
+          : upgradedDatabases(planInput.transition).length === 0,
     },
   };
   await deploy(engine, { flags, rest: [], prefersStored: true, keepsTags: true }, options);

@@ -4,7 +4,7 @@ import type { ReleaseJson } from '../../../shared/docker/api/release.ts';
 import type { TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
-import { verdictLines } from '../../../shared/project/verdict/text.ts';
+import { inputText, verdictLines } from '../../../shared/project/verdict/text.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { type Engine, isNotFound } from '../../engine/io/engine.ts';
 import { follow, type Operation, type Poll } from '../../follow/io/follow.ts';
@@ -51,6 +51,7 @@ export async function followRelease(
   const { Stack, Number: number } = first;
   // A repeated command joins the release in progress, whose earlier changes it does not print.
   const applied = first.Services.filter(({ Applied }) => Applied > 0).length;
+  let followed = `release ${number}`;
   try {
     const release = await untilEnded(engine, first, options, applied);
     if (release.State === 'deployed' || release.State === 'deploying') return release;
@@ -65,18 +66,25 @@ export async function followRelease(
     printError(problem);
     const summary = failureSummary(engine, release);
     if (next?.Kind !== 'undo') throw new Error(`${summary}. ${failureAdvice(release)}`);
+    followed = `the rollback of release ${number}`;
     const undo = await untilEnded(engine, next, { ...options, detach: false }, 0);
     const unrestored = unrestoredFiles(undo);
     for (const line of unrestored) warn(line);
-    const exception = unrestored.length > 0 ? ', except for the files that were not applied' : '';
+    const kept = [
+      ...heldInputs(undo),
+      ...(unrestored.length > 0 ? ['the files that were not applied'] : []),
+    ];
+    const exception = kept.length > 0 ? `, except for ${kept.join('; ')}` : '';
+    const broken = undo.Verdict?.Addresses.find(({ Result }) => Result === 'failed');
+    const rest = broken ? `. ${broken.Address} still fails: ${broken.Reason}` : '';
     throw new Error(
       undo.State === 'deployed'
-        ? `${summary}, and stack ${Stack} was rolled back${exception}`
+        ? printable(`${summary}, and stack ${Stack} was rolled back${exception}${rest}`)
         : `${summary}, and its rollback did not finish: ${await problemOf(engine, undo)}`,
     );
   } catch (error) {
     if (options.signal.aborted)
-      inform(`release ${number} continues in the cluster: see "shoal stack history ${Stack}"`);
+      inform(`${followed} continues in the cluster: see "shoal stack history ${Stack}"`);
     throw error;
   }
 }
@@ -142,6 +150,13 @@ async function untilEnded(
       for (const line of progressLines(releaseProgress({ ...latest, Services })))
         printLine(printable(line));
   }
+}
+
+/** Names the changes of the failed release that an undo has kept on purpose. */
+function heldInputs({ Verdict }: ReleaseJson): string[] {
+  return (Verdict?.Inputs ?? [])
+    .filter(({ Result }) => Result === 'held')
+    .map(({ Kind, Names, Service }) => `${inputText(Kind, Names)} of ${Service}`);
 }
 
 /** Returns the lines of an undo's verdict about the files that it has not restored. */

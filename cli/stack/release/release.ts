@@ -44,7 +44,7 @@ async function recordRelease(
   options: DeployOptions,
 ): Promise<ReleaseJson | undefined> {
   const { timeoutMs, note, expiresInMs, allowDowntime, allowSharedVolumes } = options;
-  const atomic = options.unattended?.isAtomic(change) ?? options.atomic;
+  const atomic = (await options.unattended?.isAtomic(change)) ?? options.atomic;
   const { stack, newest, steps, services, needs, source } = change;
   if (services.length === 0 && !steps.some(changesService)) return undefined;
   options.signal.throwIfAborted();

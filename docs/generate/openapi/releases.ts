@@ -42,7 +42,9 @@ const DEPLOYMENT = object({
     'The dependencies between the services.',
   ),
   'Source?': ref('StackSource'),
-  'Atomic?': boolean('Rolls back all services if one fails.'),
+  'Atomic?': boolean(
+    'Whether a failure rolls back all services. By default it does, unless the stack has no working version yet.',
+  ),
   'AllowSharedVolumes?': ALLOW_SHARED_VOLUMES,
   'AnonymousVolumes?': array(
     object({ Service: string(), Path: string() }),

@@ -4,6 +4,7 @@ import { STACK_LABEL, STACK_VALUES_LABEL } from '../../../shared/labels/names.ts
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
 import { isOfProject } from '../../../shared/project/resolve/bind-decisions.ts';
 import { recordsInLabels } from '../../../shared/project/resolve/bind-records.ts';
+import { inputText } from '../../../shared/project/verdict/text.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -34,8 +35,12 @@ export function releaseProgress(view: ReadView, stack: string, number: number): 
   if (undo === undefined || kindOf(undo) !== 'undo')
     return failed(`${name} failed, and was not rolled back: ${message}`);
   if (stateOf(undo) === 'deploying') return { kind: 'running' };
+  const held = (undo.verdict?.inputs ?? [])
+    .filter(({ result }) => result === 'held')
+    .map(({ kind, names, service }) => `${inputText(kind, names)} of ${service}`);
+  const exception = held.length > 0 ? `, except for ${held.join('; ')}` : '';
   return stateOf(undo) === 'deployed'
-    ? failed(`${name} failed, and was rolled back: ${message}`, true)
+    ? failed(`${name} failed, and was rolled back${exception}: ${message}`, held.length === 0)
     : failed(`${name} failed, and its rollback did not finish: ${message}`);
 }
 

@@ -5,6 +5,7 @@ import type { Release, Service, ServiceSpec } from '../../../shared/gen/shoal/v1
 import type { Deployment, ServiceChange } from '../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { inDependencyOrder } from '../../../shared/project/wait/order.ts';
+import { blockingNode } from '../../../shared/version-gates/support.ts';
 import { invalid, notFound, precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, stateOf } from '../../model/services/releases.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -20,9 +21,18 @@ import {
   writerRefusals,
 } from './data-checks.ts';
 import { groupRenameRefusals } from './group-renames.ts';
-import { declaredSpec, isEquivalent, isUpdating, servicesOf, specOf } from './history.ts';
+import {
+  declaredSpec,
+  isEquivalent,
+  isUpdating,
+  servicesOf,
+  specOf,
+  specsOf,
+  storedReleases,
+} from './history.ts';
 import { skippedResults } from './input-results.ts';
 import { withMigrationHolds } from './migration-holds.ts';
+import { observe } from './observe.ts';
 import { withRunnableUndo } from './pending-steps.ts';
 import {
   checkRefusals,
@@ -58,8 +68,9 @@ export async function planDeployment(
   deployment: Deployment,
   facts: StackFacts,
 ): Promise<Plan> {
-  const { atomic, ownVolumes, isEdit } = deployment;
+  const { ownVolumes, isEdit } = deployment;
   const wanted = entriesOf(draft.store, deployment, facts);
+  const atomic = deployment.atomic ?? isAtomicByDefault(draft.store, wanted, facts);
   const dataErrors = dataRefusals(draft.store, wanted, deployment, facts);
   const foreign = foreignVolumeWarnings(draft.store, facts.stack, wanted, deployment);
   const planned = atomic ? withDeferredRemovals(wanted) : wanted;
@@ -75,6 +86,30 @@ export async function planDeployment(
   const needs = withMigrationHolds(draft.store, entries, deployment.needs);
   const origin = { ownVolumes, isEdit, envFiles, verdict };
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings, ...origin };
+}
+
+/**
+ * Reports whether a stack has a working version to return to. Without one, an undo would only delete the containers and
+ * the logs that explain the failure.
+ */
+function isAtomicByDefault(
+  view: ReadView,
+  entries: readonly Entry[],
+  { stack, newest }: StackFacts,
+): boolean {
+  if (blockingNode(view.all('node'), 'default-rollback') !== undefined) return false;
+  if (newest && ((isRunning(newest) && newest.atomic) || lastDeployment(view, stack))) return true;
+  return entries.some(
+    ({ action, live }) =>
+      action !== 'keep' && live && observe(view, { serviceId: live.id })?.reached.healthy,
+  );
+}
+
+/** Returns the newest successful release that has services. */
+function lastDeployment(view: ReadView, stack: string): Release | undefined {
+  return storedReleases(view, stack).find(
+    (one) => stateOf(one) === 'deployed' && specsOf(view, one).size > 0,
+  );
 }
 
 /** Returns the changes that would give a service the data of another one, take its own data away, or stop its group. */

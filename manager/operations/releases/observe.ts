@@ -14,7 +14,7 @@ import type { ObservedService } from './step.ts';
 /** Returns the state of a release's service. */
 export function observe(
   view: ReadView,
-  { serviceId }: ReleaseService,
+  { serviceId }: Pick<ReleaseService, 'serviceId'>,
 ): ObservedService | undefined {
   const service = view.get('service', serviceId);
   if (service === undefined) return undefined;

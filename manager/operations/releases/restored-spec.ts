@@ -43,8 +43,7 @@ export type RestoreContext = Readonly<{
   actor: Actor;
   stack: string;
   live: Service | undefined;
-  /** For an undo, the names of the secrets that the failed release has given to the services that failed. Otherwise undefined. */
-  undone: readonly string[] | undefined;
+  isUndo: boolean;
 }>;
 
 /** A name has at most 64 characters, and a suffix adds a dot and ten characters. */
@@ -52,28 +51,22 @@ const MAX_BASE_NAME = 53;
 /** A copy of a config is neither a setting of the cluster nor due for removal. */
 const DROPPED_LABELS = [EVENT_SINK_LABEL, SIGN_IN_LABEL, SUPERSEDED_LABEL];
 
-/** Returns the spec that a rollback applies, with a warning for each part that does not return. */
+/** Returns the spec that a rollback applies, with a warning for each part that does not return. `rotated` names the secrets among them. */
 export async function restoredSpec(
   recorded: ServiceSpec,
   context: RestoreContext,
-): Promise<Readonly<{ spec: ServiceSpec; warnings: readonly string[] }>> {
-  const { files, live, undone } = context;
+): Promise<Readonly<{ spec: ServiceSpec; warnings: readonly string[]; rotated: string[] }>> {
+  const { files, live, isUndo } = context;
   const { store } = files;
   const { task } = recorded;
-  if (task?.container === undefined) return { spec: recorded, warnings: [] };
-  const warnings = new Set<string>();
+  if (task?.container === undefined) return { spec: recorded, warnings: [], rotated: [] };
+  const rotated = new Set<string>();
   const versionOf = (name: string, stored: Secret | undefined) => {
     if (SHIPPED_LABEL in (stored?.spec?.labels ?? {})) return stored;
     const { used, current } = versionsFor(context, name, stored);
-    const secret = `secret ${withoutVersion(name)}`;
-    // The new content of a failed service's secret can be the cause of the failure. All other rotations stay.
-    if (stored && undone && (used === undefined || undone.includes(used.spec?.name ?? ''))) {
-      if (used !== undefined && used !== stored)
-        warnings.add(`${secret} was not rotated, and has its previous content again`);
-      return stored;
-    }
-    if (current !== undefined && current !== stored)
-      warnings.add(`${secret} was rotated, and keeps its current content`);
+    // A version that no service has received is not a rotation.
+    if (stored && isUndo && used === undefined) return stored;
+    if (current !== undefined && current !== stored) rotated.add(withoutVersion(name));
     return current;
   };
   const secrets = task.container.secrets.map((reference) => {
@@ -83,6 +76,9 @@ export async function restoredSpec(
   const labels = withLabelSecrets(
     recorded.labels,
     (name) => versionOf(name, store.byName('secret', name))?.spec?.name ?? name,
+  );
+  const warnings = [...rotated].map(
+    (name) => `secret ${name} was rotated, and keeps its current content`,
   );
   const configs: ConfigReference[] = [];
   for (const reference of task.container.configs)
@@ -104,7 +100,7 @@ export async function restoredSpec(
     usableNodes(store, constraints).length > 0
   ) {
     placement = { ...placement, constraints };
-    warnings.add(
+    warnings.push(
       'no available node meets the earlier placement constraints, so the current ones are kept',
     );
   }
@@ -118,11 +114,11 @@ export async function restoredSpec(
     present && withStoredTask({ ...restored, forceUpdate: present.forceUpdate }, present);
   const isSame = restarted && sameTaskSpec({ ...restarted, placement: present.placement }, present);
   const spec = { ...recorded, labels, task: isSame ? restarted : restored };
-  return { spec, warnings: [...warnings] };
+  return { spec, warnings, rotated: [...rotated] };
 }
 
 /**
- * Returns the version of a secret that the service uses, and the one that is current for its stack. An unused version
+ * Returns the version of a secret that the service or else its stack uses, and the one that is current. An unused version
  * can be left from a failed release, so it is current only if the stack uses none.
  */
 function versionsFor(
@@ -137,9 +133,11 @@ function versionsFor(
     return versions.filter(({ spec }) => names.includes(spec?.name ?? ''));
   };
   const own = usedBy(live ? [live] : []);
-  const used = own.find((version) => version === stored) ?? own[0];
-  const current = used ?? usedBy(objectsOf(store, 'service', stack))[0] ?? versions[0];
-  return { used, current: current ?? store.byName('secret', name) };
+  const used =
+    own.find((version) => version === stored) ??
+    own[0] ??
+    usedBy(objectsOf(store, 'service', stack))[0];
+  return { used, current: used ?? versions[0] ?? store.byName('secret', name) };
 }
 
 /** Returns the versions of a secret or config, newest first. */

@@ -1,8 +1,13 @@
 // Plans the releases that return a stack to an earlier state.
 
-import type { Release, ReleaseService, ServiceSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import type {
+  InputResult,
+  Release,
+  ReleaseService,
+  ServiceSpec,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Rollback } from '../../../shared/gen/shoal/v1/releases.ts';
-import { secretNamesOf } from '../../../shared/model/secret/versions.ts';
+import { inputText } from '../../../shared/project/verdict/text.ts';
 import { precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import { isPausedByFailure } from '../../safety/working-version.ts';
@@ -15,7 +20,6 @@ import { groupRenameRefusals } from './group-renames.ts';
 import { declaredSpec, isEquivalent, servicesOf, specOf, specsOf } from './history.ts';
 import { isPartlyUndone } from './kept-files.ts';
 import { mergedSpec } from './merge.ts';
-import { observe } from './observe.ts';
 import {
   checkRefusals,
   claimsOf,
@@ -31,6 +35,8 @@ import { restoredSpec } from './restored-spec.ts';
 import { type ReturnRules, returnRefusals } from './rollback-checks.ts';
 import type { FoundSources } from './sources.ts';
 import { reversedConversions } from './transfers.ts';
+import { convertedDatabases, heldInput, withRotatedPasswords } from './undo-exceptions.ts';
+import { storedVerdict } from './verdict.ts';
 
 /** The state to which a stack returns. */
 type Return = Readonly<{
@@ -40,8 +46,6 @@ type Return = Readonly<{
   specs: ReadonlyMap<string, ServiceSpec | undefined>;
   /** For an undo, the specs that the failed release has left. Later changes of a service are kept. */
   left?: ReadonlyMap<string, ServiceSpec | undefined>;
-  /** For an undo, the secrets whose earlier versions return. */
-  undone?: readonly string[];
 }>;
 
 export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes' | 'allowSharedVolumes'> &
@@ -71,7 +75,10 @@ export async function planRollback(
     ...added.map(({ name }) => [name, undefined] as const),
     ...earlier,
   ]);
-  const planned = await planReturn(files, actor, history[0] ?? target, { target, specs });
+  const { held: _, ...planned } = await planReturn(files, actor, history[0] ?? target, {
+    target,
+    specs,
+  });
   checkSteps(target, planned.entries);
   const filled = (keepData ? keptDataFindings(store, planned.entries, {}) : []).flatMap(
     (finding) => (finding.code === 'data-carried' ? finding.to.name : []),
@@ -140,12 +147,20 @@ export async function planUndo(
       return isRecreation(entry) || applied > 0 || baseSpecId !== undoSpecId;
     })
     .filter((entry) => isStillOwn(store, entry));
+  const all = new Map(changed.map(({ name }) => [name, earlierOf(name)]));
+  const databases = convertedDatabases(store, failed, all);
+  const passwords = withRotatedPasswords(all, (name) => store.byName('service', name)?.spec);
+  const isUndone = (name: string) => !databases.services.has(name);
   const planned = await planReturn(files, actor, failed, {
     target: undefined,
-    specs: new Map(changed.map(({ name }) => [name, earlierOf(name)])),
+    specs: new Map([...passwords.specs].filter(([name]) => isUndone(name))),
     left: new Map(changed.map((entry) => [entry.name, specLeftBy(store, entry)])),
-    undone: suspectSecrets(store, failed),
   });
+  const ranOnce = planned.entries.filter(({ runsOnce }) => runsOnce).map(({ name }) => name);
+  const variables = passwords.held.filter(
+    ({ service }) => isUndone(service) && !ranOnce.includes(service),
+  );
+  const held = [...databases.held, ...variables, ...planned.held];
   const restored = history.find((one) => stateOf(one) === 'deployed');
   // The specs from before superseded releases may never have run together, so only a deployed release shows what is shared.
   const isMixed = failed.services.some(({ baseSpecId, undoSpecId }) => baseSpecId !== undoSpecId);
@@ -178,9 +193,14 @@ export async function planUndo(
     conversions.length > 0 &&
     action === 'keep' &&
     failed.services.some((one) => one.name === name && one.isWatched && !one.runsOnce);
+  // A change that stays can be the cause of the failure, and the undo must not succeed then.
+  const isHeld = ({ name }: Entry) => held.some(({ service }) => service === name);
   return {
     kind: 'undo',
-    entries: entries.map((one) => (isRestarted(one) ? { ...one, isWatched: true } : one)),
+    entries: entries.map((one) =>
+      isRestarted(one) || isHeld(one) ? { ...one, isWatched: true } : one,
+    ),
+    ...(held.length > 0 && { verdict: storedVerdict({ inputs: held, addresses: [], omitted: 0 }) }),
     carries: carried.carries,
     conversions,
     rollbackTo: restored?.number ?? 0,
@@ -190,6 +210,14 @@ export async function planUndo(
     failedService: omitted[0]?.entry.name ?? '',
     omission: omissions[0],
     warnings: [
+      ...databases.held.map(
+        ({ service, names }) =>
+          `${service} is not rolled back, because ${names} may have converted its files. If the earlier image can still use them, run "shoal stack rollback ${failed.stack}"`,
+      ),
+      ...variables.map(
+        ({ service, kind, names }) =>
+          `${service}: the new password in ${inputText(kind, names)} is not rolled back. If it is wrong, run "shoal stack rollback ${failed.stack}"`,
+      ),
       ...planned.warnings,
       ...others.warnings,
       ...carried.refusals.map(
@@ -233,14 +261,15 @@ async function planReturn(
   files: Draft,
   actor: Actor,
   newest: Release,
-  { target, specs: targets, left, undone }: Return,
-): Promise<Readonly<{ entries: readonly Entry[]; warnings: string[] }>> {
+  { target, specs: targets, left }: Return,
+): Promise<Readonly<{ entries: readonly Entry[]; warnings: string[]; held: InputResult[] }>> {
   const { stack } = newest;
   const live = servicesOf(files.store, stack);
   const ranOnce = new Set(
     (target ?? newest).services.filter(({ runsOnce }) => runsOnce).map(({ name }) => name),
   );
   const warnings: string[] = [];
+  const held: InputResult[] = [];
   const entries: Entry[] = [];
   for (const name of new Set([...live.keys(), ...targets.keys()])) {
     const kept = keptEntry(name, live.get(name), newest);
@@ -252,8 +281,9 @@ async function planReturn(
     else if (wanted === undefined)
       entries.push({ ...kept, action: 'remove', spec: undefined, undoSpec: undefined });
     else {
-      const context = { files, actor, stack, live: kept.live, undone };
+      const context = { files, actor, stack, live: kept.live, isUndo: target === undefined };
       const restored = await restoredSpec(wanted, context);
+      if (restored.rotated.length > 0) held.push(heldInput(name, 'secret', restored.rotated));
       const from = left?.get(name);
       const spec =
         kept.spec && from ? mergedSpec(kept.spec, from, restored.spec, 'live') : restored.spec;
@@ -280,21 +310,12 @@ async function planReturn(
   }
   const existing = entries.filter(({ live, spec }) => live !== undefined || spec !== undefined);
   existing.sort((a, b) => rankOf(a) - rankOf(b));
-  return { entries: withDeferredRemovals(existing), warnings };
+  return { entries: withDeferredRemovals(existing), warnings, held };
 }
 
 function forced(spec: ServiceSpec): ServiceSpec {
   const { task } = spec;
   return { ...spec, task: task && { ...task, forceUpdate: task.forceUpdate + 1 } };
-}
-
-/** Returns the names of the secrets that the failed services have from a release, or from the one that it superseded. */
-function suspectSecrets(view: ReadView, { services, failedService }: Release): string[] {
-  return services
-    .filter((one) => one.name === failedService || observe(view, one)?.failedTask !== undefined)
-    .flatMap(({ specId, baseSpecId }) => [specId, baseSpecId])
-    .flatMap((id) => specOf(view, id) ?? [])
-    .flatMap(secretNamesOf);
 }
 
 /** Orders the changes so that a service gives up a port or route before another one takes it over. */
@@ -326,7 +347,10 @@ async function defaultTarget(
     stateOf(newest) === 'deployed' &&
     (newest.services.some(({ name }) => isPartlyUndone(files.store, newest, name)) ||
       (await wasModified(files, actor, newest)));
-  return isModified ? newest : previousRelease(files.store, history);
+  if (isModified) return newest;
+  // A script can roll back after each failed deployment, and must not go back two versions then.
+  if (joined && kindOf(newest) === 'undo') return joined;
+  return previousRelease(files.store, history);
 }
 
 /** Reports whether a rollback to a release would change more than the replica counts. */

@@ -61,7 +61,7 @@ export class StackOperations {
   /** Does not wait for an earlier release whose client has lost its connection, and so supersedes it. */
   async #release(random: SeededRandom): Promise<string> {
     const file = await this.#nextFile(random);
-    await this.deploy(file, random.chance(0.5) ? '--atomic --prune' : '--prune');
+    await this.deploy(file, random.chance(0.5) ? '--prune' : '--no-atomic --prune');
     return JSON.stringify(file.versions);
   }
 
@@ -71,7 +71,7 @@ export class StackOperations {
     const before = versionsOfSpecs(services.map(({ Spec }) => Spec));
     const broken = random.pick(['migration', 'crash'] as const);
     const file = { ...(await this.#nextFile(random)), broken };
-    const output = await this.#submit(file, '--atomic --prune');
+    const output = await this.#submit(file, '--prune');
     verify(output.code !== 0, `the release has a ${broken} that fails`);
     if (!output.stderr.includes(`stack ${STACK} was rolled back`)) stdoutOf(output);
     // The undo also reverts an update that an earlier release has left unfinished.
@@ -94,7 +94,7 @@ export class StackOperations {
     await this.#endedReleases();
     const file = await this.#nextFile();
     const databaseName = file.databaseName === 'db' ? 'postgres' : 'db';
-    await this.deploy({ ...file, databaseName }, '--atomic --prune');
+    await this.deploy({ ...file, databaseName }, '--prune');
     return `${file.databaseName} to ${databaseName}`;
   }
 
@@ -118,7 +118,7 @@ export class StackOperations {
     let hasExited = false;
     const deployment = this.#submit(
       file,
-      random.chance(0.5) ? '--atomic --prune' : '--prune',
+      random.chance(0.5) ? '--prune' : '--no-atomic --prune',
     ).finally(() => {
       hasExited = true;
     });

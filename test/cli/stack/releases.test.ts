@@ -45,7 +45,7 @@ const images = (name: string) =>
   );
 
 test.serial(
-  'a stack can be deployed atomically, compared with a release and rolled back',
+  'a failed deployment is rolled back, and a stack can be compared with a release and rolled back',
   async (t) => {
     await deploy('db:1', 'web:1', '--note', 'first commit', 'shop');
     const first = images('shop');
@@ -59,7 +59,7 @@ test.serial(
       (await deploy('db:1', 'web:2', 'shop')).stdout,
       /^Stack shop is ready on cluster \S+, unchanged since release 2\n {2}No public address.*\n$/,
     );
-    const failed = await deploy('db:3', 'missing', '--atomic', 'shop');
+    const failed = await deploy('db:3', 'missing', 'shop');
     t.is(failed.code, 1);
     t.regex(failed.stdout, /shop_web\nRolling back to release 2 as release 4\n(Updating .*\n){2}$/);
     t.regex(
@@ -166,7 +166,7 @@ test.serial(
     const deployWeb = async (image: string) => {
       const web = `{image: "${image}", deploy: {replicas: 2, update_config: {monitor: 1ms}}}`;
       await writeFile(join(host.folder, 'compose.yaml'), `services: {web: ${web}}`);
-      return stack('deploy', '--resolve-image', 'never', 'again');
+      return stack('deploy', '--resolve-image', 'never', '--no-atomic', 'again');
     };
     await deployWeb('web:1');
     await deployWeb('missing');
@@ -180,6 +180,29 @@ test.serial(
     await stack('rm', 'again');
   },
 );
+
+test.serial('a failed first deployment stays, unless --atomic is given', async (t) => {
+  t.regex((await deploy('db:1', 'missing', 'first')).stderr, /Fix the cause and deploy again\./);
+  t.deepEqual(images('first'), ['db:1', 'missing:latest']);
+  t.regex((await deploy('db:1', 'missing', '--atomic', 'other')).stderr, /was rolled back/);
+  t.deepEqual(images('other'), [undefined, undefined]);
+  t.like(await deploy('db:1', 'web:1', '--atomic', '--no-atomic', 'first'), { code: 2 });
+  await stack('rm', 'first', 'other');
+});
+
+test.serial('the command names the changes that a rollback has kept', async (t) => {
+  const apply = async (password: string, image: string) => {
+    const fast = 'deploy: {update_config: {monitor: 1ms}, rollback_config: {monitor: 1ms}}';
+    const file = `services: {web: {image: "${image}", environment: [PASSWORD=${password}], ${fast}}}`;
+    await writeFile(join(host.folder, 'compose.yaml'), file);
+    return stack('deploy', '--resolve-image', 'never', 'kept');
+  };
+  await apply('leaked', 'web:1');
+  const { code, stderr } = await apply('rotated', 'missing');
+  t.is(code, 1);
+  t.regex(stderr, /stack kept was rolled back, except for variable PASSWORD of kept_web\n$/);
+  await stack('rm', 'kept');
+});
 
 test.serial('an unchanged deployment runs jobs again in order, without a release', async (t) => {
   const job = 'deploy: {mode: replicated-job}';

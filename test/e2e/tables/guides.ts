@@ -91,7 +91,7 @@ const releases: Guide = {
   name: 'releases',
   replace: [['git rev-parse --short HEAD', 'echo 3f9c2ab']],
   steps: {
-    'deploy --atomic': {
+    'deploy --note': {
       before: `echo 'services: {web: {image: "nginx:1.27", deploy: {update_config: {monitor: 1s}}}}' > old.yaml
         shoal deploy -c old.yaml
         sed s/1.27/1.28/ old.yaml > compose.yaml`,

@@ -295,7 +295,7 @@ export const MISTAKES: readonly Mistake[] = [
     service: { command: shell('echo bad setting; exit 4'), deploy: WATCHED },
     code: 1,
     cause: /update is paused.*non-zero exit \(4\)\nLast log lines:\n {2}bad setting/,
-    fix: /deploy again, or run "shoal stack rollback /,
+    fix: /and stack \w+ was rolled back/,
   },
   {
     title: 'a port that a program of the host uses',

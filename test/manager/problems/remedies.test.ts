@@ -134,7 +134,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
     async produce({ deploy }) {
       await deploy(`web: {image: "web:1", ${QUICK}}`);
       await deploy(`web: {image: "web:2", ${QUICK}}`);
-      await deploy(`web: {image: "missing:1", ${QUICK}}`, [1], '--atomic ');
+      await deploy(`web: {image: "missing:1", ${QUICK}}`, [1]);
     },
     check: ({ store }) =>
       store.byName('service', 'shop_web')?.spec?.task?.container?.image === 'web:2',

@@ -50,7 +50,10 @@ export const PLAN_TIMEOUT_MS = 20_000;
 export type MaintenanceRequest = Shape<typeof ChangeMaintenanceRequest>;
 type ReleaseOptions = Omit<Shape<typeof CreateReleaseRequest>, 'plan'> &
   Readonly<{ caller?: Caller }>;
-/** With `keeps`, the services that the file no longer has stay, as they do without `--prune`. */
+/**
+ * With `keeps`, the services that the file no longer has stay, as they do without `--prune`. A failure is rolled back only
+ * with `atomic`, for which an explicit undefined selects the managers' default.
+ */
 export type DeployOptions = Shape<typeof Deployment> &
   ReleaseOptions &
   Readonly<{ keeps?: boolean }>;
@@ -285,7 +288,7 @@ export class Client {
     return this.#release(
       {
         $case: 'deployment',
-        value: { changes, watched: specs.map(({ name }) => name), ...options },
+        value: { changes, watched: specs.map(({ name }) => name), atomic: false, ...options },
       },
       options,
     );

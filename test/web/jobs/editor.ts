@@ -4,7 +4,7 @@ import { removeStack } from '../../../shared/project/steps/apply.ts';
 import { changeValues } from '../../../shared/project/values/stored.ts';
 import { hashOf } from '../../../web/route.ts';
 import { GUESSED_FORMS, SUPPORTED_FORMS } from '../../support/encodings.ts';
-import { editStack, FAST, replacing } from '../../support/stack-edit.ts';
+import { editStack, editWithoutUndo, FAST, replacing } from '../../support/stack-edit.ts';
 import { type Job, opened, row } from './job.ts';
 
 const FILE = `services:
@@ -114,7 +114,7 @@ export const EDITOR_JOBS: readonly Job[] = [
       const deploy = FAST.replace('{monitor', '{failure_action: rollback, monitor');
       const file = `services: {app: {image: "app:1", ${deploy}}}`;
       await editStack(engine, 'forum', () => sourceWith(file));
-      await editStack(engine, 'forum', replacing('app:1', 'missing'));
+      await editWithoutUndo(engine, 'forum', replacing('app:1', 'missing'));
       await engine.post('/stacks/forum/git', { URL: 'https://example.com/f.git', Branch: 'main' });
       const page = await openOverview();
       await page.goto(

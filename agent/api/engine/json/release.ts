@@ -128,7 +128,7 @@ export const deploymentBody = exact<
     changes: ChangeBody[];
     watched: string[];
     needs: ReleaseNeed[];
-    atomic: boolean;
+    atomic: boolean | undefined;
     allowSharedVolumes: boolean;
     ownVolumes: string[];
     anonymousVolumes: ServicePath[];
@@ -144,7 +144,7 @@ export const deploymentBody = exact<
   changes: ['Changes', list(change)],
   watched: ['Watch', texts],
   needs: ['Needs', list(need)],
-  atomic: ['Atomic', flag],
+  atomic: ['Atomic', maybe(flag)],
   allowSharedVolumes: ['AllowSharedVolumes', flag],
   ownVolumes: ['OwnVolumes', texts],
   anonymousVolumes: [

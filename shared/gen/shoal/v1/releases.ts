@@ -67,7 +67,10 @@ export interface Deployment {
    */
   watched: string[];
   needs: ReleaseNeed[];
-  atomic: boolean;
+  /** Whether a failure is rolled back. If absent, it is rolled back if the stack has a working version to return to. */
+  atomic?:
+    | boolean
+    | undefined;
   /** The time until the stack is removed. 0 makes the stack permanent. If absent, the stack keeps its expiry. */
   expiresInMs?:
     | number
@@ -845,7 +848,7 @@ function createBaseDeployment(): Deployment {
     changes: [],
     watched: [],
     needs: [],
-    atomic: false,
+    atomic: undefined,
     expiresInMs: undefined,
     expiresVolumes: undefined,
     allowSharedVolumes: false,
@@ -871,7 +874,7 @@ export const Deployment: MessageFns<Deployment> = {
     for (const v of message.needs) {
       ReleaseNeed.encode(v!, writer.uint32(26).fork()).join();
     }
-    if (message.atomic !== false) {
+    if (message.atomic !== undefined) {
       writer.uint32(32).bool(message.atomic);
     }
     if (message.expiresInMs !== undefined) {
@@ -1063,7 +1066,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.changes = object.changes?.map((e) => ServiceChange.fromPartial(e)) || [];
     message.watched = object.watched?.map((e) => e) || [];
     message.needs = object.needs?.map((e) => ReleaseNeed.fromPartial(e)) || [];
-    message.atomic = object.atomic ?? false;
+    message.atomic = object.atomic ?? undefined;
     message.expiresInMs = object.expiresInMs ?? undefined;
     message.expiresVolumes = object.expiresVolumes ?? undefined;
     message.allowSharedVolumes = object.allowSharedVolumes ?? false;

@@ -281,14 +281,26 @@ async function createKeys(world: StackFixture) {
 }
 const keyOf = (world: StackFixture) => containerOf(world)?.secrets[0]?.secretName;
 
-test('an undo reverts the change of a secret that its release has made, with a warning', async (t) => {
+test('an undo keeps a secret that its release has rotated, with a warning', async (t) => {
   const world = t.context;
   await createKeys(world);
   await world.deploy([mounting(1, KEYS[0])]);
   t.like(await world.deploy([mounting('bad', KEYS[1])], { atomic: true }), {
-    warnings: ['shop_web: secret shop_key was not rotated, and has its previous content again'],
+    warnings: ['shop_web: secret shop_key was rotated, and keeps its current content'],
+    state: 'deployed',
   });
-  t.is(keyOf(world), KEYS[0]);
+  t.deepEqual([world.images(), keyOf(world)], [{ web: 'web:1' }, KEYS[1]]);
+});
+
+test('an undo fails if the secret that it keeps has caused the failure', async (t) => {
+  const world = t.context;
+  await createKeys(world);
+  await world.deploy([mounting(1, KEYS[0])]);
+  world.broken.add('web:1');
+  t.like(await world.deploy([mounting(1, KEYS[1])], { atomic: true }), {
+    kind: 'undo',
+    state: 'failed',
+  });
 });
 
 test('an undo keeps a secret that was rotated during its release', async (t) => {
@@ -411,7 +423,7 @@ test('failed releases push no successful one out of the history', async (t) => {
   for (let version = 3; version <= 9; version++)
     await world.deploy([spec('web', `bad:${version}`)], { atomic: true });
   t.is(world.history().length, 12);
-  t.like(await world.rollBack(), { rollbackTo: 1, state: 'deployed' });
+  t.like(await world.rollBack(1), { rollbackTo: 1, state: 'deployed' });
 });
 
 test('a rollback removes a service that a failed release created long ago', async (t) => {

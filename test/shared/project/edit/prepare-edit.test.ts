@@ -19,6 +19,7 @@ import { changeObject } from '../../../../shared/project/steps/apply.ts';
 import { EngineHost } from '../../../support/engine-host.ts';
 import {
   editStack,
+  editWithoutUndo,
   FAST,
   prepareEdit,
   replacing,
@@ -231,7 +232,7 @@ test.serial(
   async (t) => {
     const first = sourceWith(ORDERED);
     await editStack(engine, 'order', () => first);
-    await editStack(engine, 'order', (source) =>
+    await editWithoutUndo(engine, 'order', (source) =>
       replacing('web:1', 'web:2')(replacing('db:1', 'missing')(source)),
     );
     t.regex((await containerOf('order_web'))?.Image ?? '', /^web:1@/);
@@ -454,11 +455,19 @@ const untilRolledBack = (service: string) =>
 const failureOf = (stack: string) =>
   releaseFailed(host.store, host.store.byKey('release', 'stack', stack)).cause;
 
+test.serial('a failed edit is rolled back, together with the stored files', async (t) => {
+  await editStack(engine, 'undone', () => sourceWith(ORDERED));
+  await editStack(engine, 'undone', replacing('web:1', 'missing'));
+  const { newest, stored } = await readDeployed(engine, 'undone');
+  t.like(newest, { Kind: 'undo', State: 'deployed', RollbackTo: 1 });
+  t.is(stored?.Files['compose.yaml'], ORDERED);
+});
+
 test.serial(
   'after the rollback of a service, an edit starts from the files that the stack runs',
   async (t) => {
     await editStack(engine, 'back', () => sourceWith(ROLLING));
-    await editStack(engine, 'back', replacing('web:1', 'missing'));
+    await editWithoutUndo(engine, 'back', replacing('web:1', 'missing'));
     await untilRolledBack('back_web');
     t.regex(failureOf('back') ?? '', /^release 2 failed and is rolled back: /);
     const { newest, stored } = await readDeployed(engine, 'back');
@@ -473,7 +482,7 @@ test.serial(
   'an edit of another service does not deploy a version that was rolled back',
   async (t) => {
     await editStack(engine, 'mixed', () => sourceWith(ROLLING));
-    await editStack(engine, 'mixed', (source) =>
+    await editWithoutUndo(engine, 'mixed', (source) =>
       replacing('web:1', 'missing')(replacing('db:1', 'db:2')(source)),
     );
     await untilRolledBack('mixed_web');
@@ -490,7 +499,7 @@ test.serial(
   'the manual rollback of the changed service ends the problem of a failed release',
   async (t) => {
     await editStack(engine, 'manual', () => sourceWith(ORDERED));
-    await editStack(engine, 'manual', replacing('web:1', 'missing'));
+    await editWithoutUndo(engine, 'manual', replacing('web:1', 'missing'));
     t.regex(failureOf('manual') ?? '', /^release 2 failed: /);
     await changeObject(engine, '/services/manual_web', (spec) => spec, '&rollback=previous');
     await untilRolledBack('manual_web');
