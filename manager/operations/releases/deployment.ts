@@ -150,12 +150,23 @@ export function entriesOf(
   const removed = (newest?.services ?? [])
     .map(({ name }) => name)
     .filter((name) => !live.has(name) && undoSpecOf(view, name, undefined, newest) !== undefined);
+  // A conversion restarts services without changing them, and a release without changes only checks its services.
+  const hasBystanders = newest && changes.length > 0 && deployment.conversions.length === 0;
+  const last = hasBystanders ? lastDeployment(view, stack) : undefined;
+  const proven = last ? specsOf(view, last) : new Map<string, ServiceSpec>();
   return [...new Set([...changed.keys(), ...live.keys(), ...removed])].map((name): Entry => {
     const kept = keptEntry(name, live.get(name), newest);
     const { action = 'keep', spec = action === 'keep' ? kept.spec : undefined } =
       changed.get(name) ?? {};
-    const isWatched = watched.has(name) && action !== 'remove';
-    const runsOnce = isWatched ? awaited.has(name) || isUnscheduledJob(spec) : kept.runsOnce;
+    const isListed = watched.has(name) && action !== 'remove';
+    const runsOnce = isListed ? awaited.has(name) || isUnscheduledJob(spec) : kept.runsOnce;
+    // An unchanged service is watched only while no release has shown that its spec works.
+    const isBystander =
+      action === 'keep' &&
+      !runsOnce &&
+      !isUpdating(kept.live) &&
+      isEquivalent(proven.get(name), spec);
+    const isWatched = isListed && !isBystander;
     const undoSpec = undoSpecOf(view, name, kept.live, newest);
     return { ...kept, action: action as ReleaseAction, spec, undoSpec, isWatched, runsOnce };
   });

@@ -120,7 +120,7 @@ function outcomeOf(
   });
   if (!entry.applied) return missing('the release ended first');
   if (ending === 'undone') return missing('the release is rolled back');
-  const state = observe(view, entry);
+  const state = observe(view, entry, release);
   if (state === undefined) return missing('the service was removed');
   if (isReplaced)
     return missing(

@@ -22,6 +22,7 @@ import {
   reportActions,
   stopEntry,
 } from './effects.ts';
+import { withCulprit } from './culprit.ts';
 import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
 import { historyOf, servicesOf } from './history.ts';
@@ -236,7 +237,7 @@ class Runner {
     const progress = this.#progressOf(release);
     const { memory, effect } = step(
       withRepairsFirst(store, release),
-      (one) => observe(store, one),
+      (one) => observe(store, one, release),
       handoversIn(store, release, this.#deps.liveness),
       progress.memory,
       { monotonicMs: clock.monotonicMs(), wallMs: clock.now() },
@@ -277,7 +278,8 @@ class Runner {
     if (visited === undefined || hidden === undefined) return;
     const verdict = verdictOf(store, release, 'ready', visited, hidden);
     const failure = failureOf(verdict, release);
-    if (failure !== undefined) return this.#fail(release, failure, visited);
+    if (failure !== undefined)
+      return this.#fail(release, withCulprit(store, release, failure), visited);
     const ended = { ...release, verdict: storedVerdict(verdict) };
     await this.#locked(({ writer }) => writer.write(finishActions(ended, ofServices, clock.now())));
   }

@@ -43,7 +43,7 @@ export function statusOf(
     ? waitOf(withRepairsFirst(view, release), handoversIn(view, release))
     : {};
   const states = [
-    ...awaited.flatMap((entry) => observe(view, entry) ?? []),
+    ...awaited.flatMap((entry) => observe(view, entry, release) ?? []),
     ...blocked.map((state) => ({ ...state, text: 'not started' })),
   ];
   // Only the leader's loop has the monitor periods. If no service is open, the release waits for those of its changes.

@@ -27,6 +27,8 @@ import type { Handovers } from './handovers.ts';
 const LOG_GRACE_MS = 3_000;
 /** How long a global service without tasks counts as starting. Later it is assumed that no node is eligible. */
 const NO_TASKS_MS = 2_000;
+/** How long a change waits for a dependency that the release does not change. That covers the reboot of its node. */
+const BYSTANDER_MS = 60_000;
 
 export type ObservedService = ServiceState &
   Readonly<{
@@ -127,6 +129,12 @@ export function step(
     const { name } = entry;
     const state = observe(entry);
     if (state === undefined) return { memory, effect: removedFailure(name) };
+    if (isBystander(entry)) {
+      const isOverdue = elapsedMs >= Math.min(BYSTANDER_MS, release.timeoutMs / 2);
+      const reached = isOverdue ? { ...state.reached, started: true, healthy: true } : state.reached;
+      found.set(name, { ...waitingState(name, state.text), reached });
+      continue;
+    }
     const isHeld = state.isHeld && !optional.has(name);
     if (isHeld) held ??= `${name}: ${state.failure}`;
     const isStarting = state.lacksTasks && elapsedMs < NO_TASKS_MS;
@@ -134,6 +142,7 @@ export function step(
       ...withEndlessWait(state, state.running.length > 0 ? openNeeds : needs),
       ...(isHeld && { failure: undefined, findObstacle: undefined }),
       ...((isStarting || isHeld) && {
+        hasReadyTasks: false,
         reached: { started: isHeld && state.reached.started, healthy: false, completed: false },
       }),
     });
@@ -186,17 +195,32 @@ export function step(
   );
   if (isInLogGrace && deferred.length > 0 && !hasBegunRemoving) return { memory: settled };
   const [entry] = deferred;
-  return { memory: settled, effect: entry ? { kind: 'apply', entry } : endOf(release, states) };
+  return { memory: settled, effect: entry ? { kind: 'apply', entry } : endOf(release, states, observe) };
 }
 
 /** Returns the last effect of a release whose services are ready. An undo fails if it had to omit a service. */
-function endOf(release: Release, states: ServiceStates): Effect {
+function endOf(release: Release, states: ServiceStates, observe: Observe): Effect {
   const { failedService: service, omission: message = '' } = release;
   if (service === '') {
     const unchecked = uncheckedWarnings(states, needsOf(release));
-    return { kind: 'finish', warnings: [...unreadyWarnings(states), ...unchecked] };
+    const others = kindOf(release) === 'deploy' ? bystanderWarnings(release, observe) : [];
+    return { kind: 'finish', warnings: [...unreadyWarnings(states), ...unchecked, ...others] };
   }
   return { kind: 'fail', message, service, taskId: '', undoes: false };
+}
+
+/** Reports whether a release neither changes a service nor needs its result, so that the service cannot fail the release. */
+function isBystander({ action, isWatched, runsOnce }: ReleaseService): boolean {
+  return action === 'keep' && !isWatched && !runsOnce;
+}
+
+function bystanderWarnings({ services }: Release, observe: Observe): string[] {
+  return services.filter(isBystander).flatMap((entry) => {
+    const state = observe(entry);
+    if (state === undefined || state.reached.healthy || state.isRepeating) return [];
+    const why = [state.text, state.lastError].filter(Boolean).join(': ');
+    return `${entry.name} is unchanged, and was not ready when the release ended (${why}): run "shoal service explain ${entry.name}"`;
+  });
 }
 
 /** Sorts the pending changes. A removal is not deferred if another service needs the data. */

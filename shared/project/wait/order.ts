@@ -32,7 +32,7 @@ export function dependenciesOf(changes: readonly Change[], needs: readonly Need[
   return [...new Set(needs.filter(({ service }) => names.has(service)).map(({ on }) => on))];
 }
 
-/** Returns the changes whose dependencies have all reached the required state. */
+/** Returns the changes whose dependencies have all reached the required state. Their monitor periods can still be open. */
 export function satisfied<T extends Change>(
   changes: readonly T[],
   needs: readonly Need[],
@@ -40,7 +40,8 @@ export function satisfied<T extends Change>(
 ): T[] {
   const unmet = needs.filter(({ on, until, isOptional }) => {
     const state = states.get(on);
-    if (state?.failure === undefined) return state?.reached[until] !== true;
+    if (state?.failure === undefined)
+      return !(state?.reached[until] || (until === 'healthy' && state?.hasReadyTasks));
     // A crashed task is restarted also after its update has failed, and then runs for a moment.
     return !(isOptional || (state.reached[until] && state.isStable));
   });

@@ -38,6 +38,8 @@ export type ServiceFacts = Readonly<{
   steps: StepFacts | undefined;
   /** Whether the spec has a command or an entrypoint. */
   hasCommand: boolean;
+  /** Whether the spec has worked before, and no task of another spec is left. Its tasks then need no monitor period. */
+  isProven?: boolean;
 }>;
 
 type StepFacts = Readonly<{
@@ -61,6 +63,8 @@ export type ServiceState = Readonly<{
   /** A summary such as `2/3 tasks running`. */
   text: string;
   reached: Readonly<Record<Wait, boolean>>;
+  /** Whether an update has made all of its new tasks ready, so that dependents can start during its monitor period. */
+  hasReadyTasks?: boolean;
   /** The reason why the service cannot converge without intervention. */
   failure: string | undefined;
   /** The task whose output explains `failure`, `rollbackReason` or `lastError`. */
@@ -120,6 +124,8 @@ export const DISK_REMEDY = 'Free disk space on the node. "shoal node df" shows w
 export const MAX_MONITOR_MS = 60_000;
 /** Swarm's default for updates. */
 const DEFAULT_MONITOR_MS = 5_000;
+/** The monitor period of a proven spec without a health check. Such a task can be ready just before it crashes. */
+const UNCHECKED_MONITOR_MS = 1_000;
 /** A replica has failed after `min` crashes. A restart policy with `max_attempts` can raise that up to `max`. */
 const CRASHES = { min: 3, max: 10 };
 
@@ -180,8 +186,19 @@ export function serviceState(
   const isStopped = STOPPED.includes(update.state);
   const isBusy = update.state === 'updating' || update.state === 'rollback_started';
   const older = isStopped || isBusy ? (service.runningTasks ?? 0) - started.length : 0;
+  const ports = portState(service, started);
+  const isUnchecked = started.some((task) => task.isUnchecked);
+  const hasReadyTasks =
+    hasAllTasks &&
+    started.length > 0 &&
+    failing.length === 0 &&
+    ports.isListening &&
+    replicas.every(({ state }) => state !== 'running');
+  const skipsMonitor = service.isProven === true && hasReadyTasks && !isStopped;
+  const monitorMs = Math.min(service.monitorMs || DEFAULT_MONITOR_MS, MAX_MONITOR_MS);
+  const isReplicated = hasAllTasks && (!isBusy || skipsMonitor);
   // If the new tasks have finished beside old ones, the old version is still the one that runs.
-  const isReady = job ? isDone || hasSchedule : isDone ? older <= 0 : hasAllTasks && !isBusy;
+  const isReady = job ? isDone || hasSchedule : isDone ? older <= 0 : isReplicated;
   const isRolledBack = update.state === 'rollback_completed';
   // The reason of a paused update names its task, but not that task's error. A finished rollback names neither.
   const culpritId = isStopped ? findReason(update.reason, 'task-failed')?.taskId : undefined;
@@ -212,6 +229,7 @@ export function serviceState(
       healthy: isReady,
       completed: isDone,
     },
+    hasReadyTasks: hasReadyTasks && update.state === 'updating',
     failure:
       hasGivenUp && !isDone
         ? withRemedy(
@@ -222,7 +240,7 @@ export function serviceState(
           ? `${pausedText(update.reason, message)}${causeText ? `: ${causeText}` : ''}`
           : undefined,
     failedTask: hasGivenUp && !isDone ? final?.task : exited,
-    ...portState(service, started),
+    ...ports,
     isRepeating:
       !isStopped &&
       !isBusy &&
@@ -245,7 +263,7 @@ export function serviceState(
       !service.hasCommand &&
       mayFinish(labels) &&
       replicas.every(({ newest }) => newest.lifetimeMs < IMMEDIATE_EXIT_MS),
-    isUnchecked: started.some(({ isUnchecked }) => isUnchecked),
+    isUnchecked,
     endless: server?.reason
       ? withRemedy(printable(reasonText(server.reason)), REMEDIES.job)
       : isEverRestarted
@@ -258,7 +276,7 @@ export function serviceState(
       id,
       sinceMs: Math.max(statusAtMs, createdAtMs),
     })),
-    monitorMs: Math.min(service.monitorMs || DEFAULT_MONITOR_MS, MAX_MONITOR_MS),
+    monitorMs: skipsMonitor ? Math.min(monitorMs, isUnchecked ? UNCHECKED_MONITOR_MS : 0) : monitorMs,
     failing: hasSchedule ? [] : failing,
     maxCrashes: Math.min(Math.max(CRASHES.min, service.maxAttempts + 1), CRASHES.max),
     findObstacle: disk
