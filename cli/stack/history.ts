@@ -54,10 +54,10 @@ export function historyText(releases: readonly ReleaseJson[], nowMs: number): st
   const latest = releases.slice(0, newest?.Kind === 'undo' ? 2 : 1);
   const problem = latest.filter(({ Message }) => Message);
   const remarks = [
-    ...problem.map(({ Number: number, State, Message }) =>
+    ...problem.map(({ Number: number, State, Message, FailedLog }) =>
       State === 'cancelled'
         ? `Release ${number} was ${Message}.`
-        : `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}`,
+        : `Release ${number} ${State === 'paused' ? 'is paused' : 'failed'}: ${Message}${FailedLog ? `\nLast log lines:\n${FailedLog}` : ''}`,
     ),
     ...latest.toReversed().flatMap((release) => verdictText(release) ?? []),
     ...(newest?.Waiting ?? []).map(

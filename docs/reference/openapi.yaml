@@ -9228,6 +9228,9 @@ components:
         FailedTaskID:
           description: The task whose exit caused the failure.
           type: string
+        FailedLog:
+          description: The last log lines of that task, if the automatic rollback has removed its service.
+          type: string
         Warnings:
           type: array
           items:

@@ -157,6 +157,17 @@ test.serial(
   },
 );
 
+test.serial('the history keeps the log of a new service that a rollback has removed', async (t) => {
+  const file = join(directory, 'gone.yaml');
+  const job = `{image: "shoal-databases:1", command: [sh, -c, "echo no table; exit 3"], restart: "no"}`;
+  await writeFile(file, `services: {job: ${job}}`);
+  await t.throwsAsync(cluster.shoal(manager, 'stack', 'deploy', '--atomic', '-c', file, 'gone'), {
+    message: /stack gone was rolled back/,
+  });
+  const output = await cluster.shoal(manager, 'stack', 'history', 'gone');
+  t.regex(output, /Last log lines:\n +no table/);
+});
+
 test.serial('an update waits for an import, during which the health check passes', async (t) => {
   const settings = ['ENV PATH=/bin:/usr/bin', 'EXPOSE 5432'].flatMap((one) => ['-c', one]);
   await cluster.ok(manager, 'import', ...settings, ROOTFS, 'shoal-exposed:1');

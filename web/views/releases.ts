@@ -75,6 +75,8 @@ export function Releases({ releases, revision, deniedReason }: Props) {
           }),
       ),
       shown.Message !== '' && h('p', { class: 'problem' }, shown.Message),
+      shown.FailedLog &&
+        h('pre', { class: 'git-text', 'aria-label': 'log', tabIndex: 0 }, shown.FailedLog),
       [
         ...shown.Waiting.map(
           ({ Name, Text, Notice }) => `Waiting for ${Name}: ${Text}${Notice && `: ${Notice}`}`,

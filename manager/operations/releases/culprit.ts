@@ -1,6 +1,6 @@
 // Finds the task whose log explains why a release has broken the address of a service that it has not changed.
 
-import type { Release } from '../../../shared/gen/shoal/v1/objects.ts';
+import { type Release, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -20,7 +20,7 @@ export function withCulprit(view: ReadView, release: Release, failure: Failure):
   for (const name of [...names, ...changed.map((one) => one.name)]) {
     const service = view.get('service', changed.find((one) => one.name === name)?.serviceId ?? '');
     const task = replicaTasks(view, service?.id ?? '').find(
-      (one) => service && isUpToDate(one, service) && one.status?.container !== undefined,
+      (one) => service && isUpToDate(one, service) && (one.status?.state ?? 0) >= TaskState.RUNNING,
     );
     if (task === undefined) continue;
     const message = `${failure.message}\nThe release has not changed ${failure.service}, so the cause can be in ${name}.`;

@@ -1,18 +1,18 @@
 import { nsToMs } from '../../../shared/docker/units.ts';
 import type { Release, ReleaseService, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
+import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { type ServiceFacts, serviceState } from '../../../shared/project/wait/service-state.ts';
 import { taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { countTasks } from '../../api/control/reads/list.ts';
+import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { StoredTask, storedReplicas } from '../../model/services/replicas.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { declaredSpec, isEquivalent, specOf } from './history.ts';
-import { releaseId } from './record.ts';
 import { placementObstacle, unplacedTask } from './placement.ts';
+import { releaseId } from './record.ts';
 import type { ObservedService } from './step.ts';
 
 /** Returns the state of a release's service. With `release`, a return to a version that has worked needs no monitor period. */
@@ -35,7 +35,11 @@ export function observe(
     restoresWorkingSpec(view, release, service) &&
     all.every((task) => !isWanted(task.desiredState) || isUpToDate(task, service));
   return {
-    ...serviceState({ ...factsOf(view, service), isProven }, storedReplicas(view, service, tasks), replaced),
+    ...serviceState(
+      { ...factsOf(view, service), isProven },
+      storedReplicas(view, service, tasks),
+      replaced,
+    ),
     ...(unplaced && { findObstacle: () => placementObstacle(view, unplaced) }),
     isHeld: updateStatus?.heldBy !== undefined && updateStatus.state.endsWith('paused'),
     lacksTasks: spec?.mode?.$case === 'global' && tasks.length === 0,
@@ -47,7 +51,8 @@ function restoresWorkingSpec(view: ReadView, release: Release, service: Service)
   const target = view.get('release', releaseId(release.stack, release.rollbackTo));
   if (target === undefined || stateOf(target) !== 'deployed' || service.spec?.rollback?.monitorNs)
     return false;
-  const entryIn = ({ services }: Release) => services.find(({ name }) => name === service.spec?.name);
+  const entryIn = ({ services }: Release) =>
+    services.find(({ name }) => name === service.spec?.name);
   const isLive = (specId = '') => isEquivalent(specOf(view, specId), declaredSpec(service));
   // A rollback that changes nothing in the spec retries a version that has just failed.
   const isRetried = kindOf(release) === 'rollback' && isLive(entryIn(release)?.baseSpecId);

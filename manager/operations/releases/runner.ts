@@ -14,6 +14,7 @@ import type { ChangeBatch } from '../../store/types.ts';
 import { splitActions } from '../../store/writer.ts';
 import type { Visited } from './address-results.ts';
 import { callerOfAuthor, draftOf } from './changes.ts';
+import { withCulprit } from './culprit.ts';
 import {
   applyEntry,
   type EffectDeps,
@@ -22,7 +23,7 @@ import {
   reportActions,
   stopEntry,
 } from './effects.ts';
-import { withCulprit } from './culprit.ts';
+import { type FailedLogDeps, readFailedLog } from './failed-log.ts';
 import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
 import { historyOf, servicesOf } from './history.ts';
@@ -49,6 +50,7 @@ import { ReleaseVisits, type VisitDeps } from './visits.ts';
 export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'random' | 'log' | 'liveness'> &
   Pick<SourceDeps, 'getFromNode'> &
   Pick<VisitDeps, 'traffic'> &
+  FailedLogDeps &
   Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
 
 /** The interval at which the services of a release in progress are observed, and failed writes are retried. */
@@ -300,10 +302,14 @@ class Runner {
   }
 
   async #fail(release: Release, failure: Failure, visited?: Visited): Promise<void> {
-    const found = failure.undoes
-      ? await lookUpSources(this.#deps, release.stack, this.#signal)
-      : new Map();
-    await this.#locked((deps) => fail(deps, release, failure, found, visited));
+    const [found = new Map(), failedLog] = failure.undoes
+      ? await Promise.all([
+          lookUpSources(this.#deps, release.stack, this.#signal),
+          readFailedLog(this.#deps, release, failure.taskId),
+        ])
+      : [];
+    const failed = { ...release, ...(failedLog && { failedLog }) };
+    await this.#locked((deps) => fail(deps, failed, failure, found, visited));
     this.#deps.log.warn('a release has failed', { release: release.id, error: failure.message });
   }
 

@@ -77,6 +77,7 @@ export function statusOf(
       respondingAddresses: [],
       verdict: isRunning(release) ? undefined : visibleVerdict(release, visible),
       omission: undefined,
+      failedLog: isComplete ? release.failedLog : undefined,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],
       warnings: release.warnings.filter(

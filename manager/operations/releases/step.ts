@@ -131,7 +131,9 @@ export function step(
     if (state === undefined) return { memory, effect: removedFailure(name) };
     if (isBystander(entry)) {
       const isOverdue = elapsedMs >= Math.min(BYSTANDER_MS, release.timeoutMs / 2);
-      const reached = isOverdue ? { ...state.reached, started: true, healthy: true } : state.reached;
+      const reached = isOverdue
+        ? { ...state.reached, started: true, healthy: true }
+        : state.reached;
       found.set(name, { ...waitingState(name, state.text), reached });
       continue;
     }
@@ -195,7 +197,10 @@ export function step(
   );
   if (isInLogGrace && deferred.length > 0 && !hasBegunRemoving) return { memory: settled };
   const [entry] = deferred;
-  return { memory: settled, effect: entry ? { kind: 'apply', entry } : endOf(release, states, observe) };
+  return {
+    memory: settled,
+    effect: entry ? { kind: 'apply', entry } : endOf(release, states, observe),
+  };
 }
 
 /** Returns the last effect of a release whose services are ready. An undo fails if it had to omit a service. */

@@ -37,7 +37,7 @@ import { runVolumes } from '../../scheduling/volumes/runner.ts';
 import type { LeaderLoop } from './leadership.ts';
 
 /** The components that the RPC services share with the leader's loops. They outlive a term. */
-export type SharedComponents = Pick<RunnerDeps, 'control' | 'audit'> &
+export type SharedComponents = Pick<RunnerDeps, 'control' | 'audit' | 'logs'> &
   Pick<EventsDeps, 'alertSinks'> &
   Readonly<{
     liveness: LeaderLiveness;

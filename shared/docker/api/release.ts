@@ -41,6 +41,8 @@ export type ReleaseJson = Readonly<{
   FailedService?: string;
   /** The task whose exit caused the failure. */
   FailedTaskID?: string;
+  /** The last log lines of that task, if the automatic rollback has removed its service. */
+  FailedLog?: string;
   Warnings: readonly string[];
   /** Absent until the release has ended, and if none was recorded. */
   Verdict?: VerdictJson;

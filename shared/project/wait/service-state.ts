@@ -276,7 +276,9 @@ export function serviceState(
       id,
       sinceMs: Math.max(statusAtMs, createdAtMs),
     })),
-    monitorMs: skipsMonitor ? Math.min(monitorMs, isUnchecked ? UNCHECKED_MONITOR_MS : 0) : monitorMs,
+    monitorMs: skipsMonitor
+      ? Math.min(monitorMs, isUnchecked ? UNCHECKED_MONITOR_MS : 0)
+      : monitorMs,
     failing: hasSchedule ? [] : failing,
     maxCrashes: Math.min(Math.max(CRASHES.min, service.maxAttempts + 1), CRASHES.max),
     findObstacle: disk

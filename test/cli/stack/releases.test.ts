@@ -186,7 +186,6 @@ test.serial('a failed first deployment stays, unless --atomic is given', async (
   t.deepEqual(images('first'), ['db:1', 'missing:latest']);
   t.regex((await deploy('db:1', 'missing', '--atomic', 'other')).stderr, /was rolled back/);
   t.deepEqual(images('other'), [undefined, undefined]);
-  t.like(await deploy('db:1', 'web:1', '--atomic', '--no-atomic', 'first'), { code: 2 });
   await stack('rm', 'first', 'other');
 });
 

@@ -215,6 +215,7 @@ export function releaseJson(status: ReleaseStatus): ReleaseJson {
     ...(rollbackTo > 0 && { RollbackTo: rollbackTo }),
     ...(failedService !== '' && { FailedService: failedService }),
     ...(failedTaskId !== '' && { FailedTaskID: failedTaskId }),
+    ...(release.failedLog && { FailedLog: release.failedLog }),
     Warnings: release.warnings,
     ...(release.verdict && { Verdict: verdictJson(release.verdict) }),
     Services: release.services.map(({ name, action, applied }) => {

@@ -1,11 +1,11 @@
 import type { FailureLogJson } from '../../../../shared/docker/api/advice.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { logExcerpt, SEARCHED_LINES } from '../../../../shared/model/replica/log-excerpt.ts';
+import { LogTail } from '../../../../shared/model/replica/log-tail.ts';
 import { type Call, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 import { failuresJson } from '../json/failures.ts';
-import { LogTail } from '../streams/log-tail.ts';
 import { withDeadline } from './common.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'clock'>;

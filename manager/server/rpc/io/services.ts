@@ -266,6 +266,7 @@ export function createManagerServices(deps: ManagerServicesDeps): ManagerService
       account,
       members,
       alertSinks,
+      logs,
     },
     dispatcher,
     liveness,

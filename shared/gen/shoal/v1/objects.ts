@@ -2569,7 +2569,11 @@ export interface Release {
    */
   respondingAddresses: string[];
   /** The hash of the commit, for a deployment from Git. */
-  commit?: string | undefined;
+  commit?:
+    | string
+    | undefined;
+  /** The last log lines of `failed_task_id`, if the undo removes its service. */
+  failedLog?: string | undefined;
 }
 
 /** The Git branch that a stack follows, and the state of its newest commit. */
@@ -22269,6 +22273,7 @@ function createBaseRelease(): Release {
     verdict: undefined,
     respondingAddresses: [],
     commit: undefined,
+    failedLog: undefined,
   };
 }
 
@@ -22372,6 +22377,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.commit !== undefined) {
       writer.uint32(482).string(message.commit);
+    }
+    if (message.failedLog !== undefined) {
+      writer.uint32(490).string(message.failedLog);
     }
     return writer;
   },
@@ -22653,6 +22661,14 @@ export const Release: MessageFns<Release> = {
             message.commit = reader.string();
             continue;
           }
+          case 61: {
+            if (tag !== 490) {
+              break;
+            }
+
+            message.failedLog = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -22709,6 +22725,7 @@ export const Release: MessageFns<Release> = {
       : undefined;
     message.respondingAddresses = object.respondingAddresses?.map((e) => e) || [];
     message.commit = object.commit ?? undefined;
+    message.failedLog = object.failedLog ?? undefined;
     return message;
   },
 };

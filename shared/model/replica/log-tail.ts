@@ -1,5 +1,5 @@
-import type { LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
-import { printable } from '../../../../shared/text/text.ts';
+import type { LogMessage } from '../../gen/shoal/v1/logs.ts';
+import { printable } from '../../text/text.ts';
 
 /** Longer lines are truncated. */
 const MAX_LINE_BYTES = 500;

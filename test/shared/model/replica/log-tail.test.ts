@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { LogTail } from '../../../../../agent/api/engine/streams/log-tail.ts';
-import '../../../../support/properties.ts';
+import { LogTail } from '../../../../shared/model/replica/log-tail.ts';
+import '../../../support/properties.ts';
 
 const message = (text: string, partial = false) => ({
   stream: 1,
