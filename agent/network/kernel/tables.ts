@@ -21,6 +21,7 @@ import { hashRanges, slotModuli } from './slots.ts';
 import type { TableState } from './state.ts';
 import {
   countedSets,
+  countHeldLoopback,
   countWrites,
   HELD_PORTS_SETS,
   heldAddressesSets,
@@ -372,6 +373,7 @@ export function hostTable(kind: {
         rules: [
           ...(isUnderlay ? [`udp dport ${kind.dataPathPort} notrack accept`] : []),
           ...leaveHeldUntracked(family),
+          ...(isUnderlay ? countHeldLoopback(family) : []),
         ],
       },
       {

@@ -91,3 +91,11 @@ export function leaveHeldUntracked(family: Family): string[] {
     `${toHeldPort(family)} meta l4proto udp notrack`,
   ];
 }
+
+/** Returns the rules that count connection attempts to held loopback ports, which are only in the set `WAKEUP_SET`. */
+export function countHeldLoopback({ ip, loopback, protocol }: Family): string[] {
+  const port = `${protocol} . th dport`;
+  return OPENING_PACKETS.map(
+    (match) => `${ip} daddr ${loopback} ${match} ${port} != @held ${port} @${WAKEUP_SET}`,
+  );
+}

@@ -45,7 +45,7 @@ export function loopbackKeys({ loopback }: ServiceVip) {
 
 /** Returns the keys of those ingress ports of a service on which connections can be held until a task starts. */
 export function heldPortKeys(vip: ServiceVip): string[] {
-  return publishedKeys(vip)
+  return [...publishedKeys(vip), ...loopbackKeys(vip)]
     .map(({ key }) => key)
     .filter((key) => /^(tcp|udp) /.test(key));
 }

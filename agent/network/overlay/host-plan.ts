@@ -216,19 +216,18 @@ function writeService(
 ): void {
   const natIndex = natIndexes.get(vip.networkId);
   if (ingress === undefined || natIndex === undefined) return;
-  if (ingress.held.has(vip.serviceId)) {
-    for (const key of heldPortKeys(vip)) {
-      if (keptPorts?.has(key)) continue;
-      for (const set of ['held', WAKEUP_SET]) part.element(family, set, key);
-    }
-  }
-  if (backendsOf(ingress, vip.serviceId, family).length === 0) return;
+  const held = new Set(ingress.held.has(vip.serviceId) ? heldPortKeys(vip) : []);
+  const hasBackend = backendsOf(ingress, vip.serviceId, family).length > 0;
   for (const { key } of publishedKeys(vip)) {
     if (keptPorts?.has(key)) continue;
-    writePort(part, family, key, natAddress(family, natIndex));
+    if (held.has(key)) for (const set of ['held', WAKEUP_SET]) part.element(family, set, key);
+    if (hasBackend) writePort(part, family, key, natAddress(family, natIndex));
   }
   if (family.version !== 4) return;
   for (const { key, port, addresses } of loopbackKeys(vip)) {
+    // The set `held` applies to all of the host's addresses, so the network's table holds a loopback port instead.
+    if (held.has(key)) part.element(family, WAKEUP_SET, key);
+    else if (!hasBackend) continue;
     const target = `${natAddress(family, natIndex)} . ${port}`;
     for (const address of addresses)
       part.element(family, ADDRESS_PORTS, `${key} . ${address}`, target);

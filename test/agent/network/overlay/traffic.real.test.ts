@@ -48,6 +48,12 @@ const onBoth = (
             [published, 8000, 'udp'],
           ]
         : [],
+    ...(network === INGRESS && {
+      loopbackPorts: [
+        [published + 1000, 8000, 'tcp'],
+        [published + 1000, 8000, 'udp'],
+      ],
+    }),
     tasks: tasks.map(({ host, ...task }) => ({
       ...task,
       address: `${network === APP ? '10.81.1' : '10.81.0'}.${host}`,
@@ -187,6 +193,7 @@ test.serial(
       ['a container, by the VIP', client.netns, ZERO_VIP, 8000],
       ['the host itself', host, `${UNDERLAY}.1`, 8081],
       ['the host itself, by 127.0.0.1', host, '127.0.0.1', 8081],
+      ['the host itself, by a loopback port', host, '127.0.0.1', 9081],
     ];
     const tries = await Promise.all(
       ways.flatMap(([way, netns, address, port]) =>
@@ -196,10 +203,14 @@ test.serial(
         })),
       ),
     );
-    // Each route is tried with TCP and UDP. Three routes use the first host's ports, one uses its overlay network, and
+    // Each route is tried with TCP and UDP. Four routes use the first host's ports, one uses its overlay network, and
     // one uses the second host.
-    while ((await knocksFor(underlay.host(1), 'zero')) < 8) await sleep(50);
+    while ((await knocksFor(underlay.host(1), 'zero')) < 10) await sleep(50);
     while ((await knocksFor(underlay.host(2), 'zero')) < 2) await sleep(50);
+    const counted = await underlay.host(1).call<HeldConnections[]>('knocks');
+    t.true(counted.some(({ key, total }) => key.endsWith('tcp . 9081') && total > 0));
+    const outside = await knock(underlay.client, 'tcp', `${UNDERLAY}.1`, 9081);
+    t.is((await outside.answered()).answer, 'ECONNREFUSED', 'a loopback port is not held outside');
 
     const zero = await underlay.host(1).attach(task(ZERO, 'zero', '13'));
     await started(zero.netns, 'echo.mjs', 'zero', '8000');

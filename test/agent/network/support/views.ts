@@ -2,6 +2,7 @@ import type { NetworkView } from '../../../../agent/network/model/types.ts';
 import { ViewIndex } from '../../../../agent/network/model/view-index.ts';
 import { Endpoint, Host, ServiceVip } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import { Network } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { LOOPBACK_ADDRESS, portNameFor } from '../../../../shared/model/network/port-address.ts';
 
 /** A compact JSON form of a network view. */
 export type PlainView = {
@@ -38,6 +39,8 @@ export type PlainView = {
     allowFrom?: string[];
     httpPorts?: number[];
     ports?: [published: number, target: number, protocol: string][];
+    /** Ports that are published only on 127.0.0.1. */
+    loopbackPorts?: [published: number, target: number, protocol: string][];
     tasks: {
       id: string;
       node: string;
@@ -88,6 +91,14 @@ export function decodeView(plain: PlainView, nodeId: string): NetworkView {
       hold: service.hold ?? false,
       allowFrom: service.allowFrom && { services: service.allowFrom },
       http: service.httpPorts && { ports: service.httpPorts },
+      loopback: service.loopbackPorts && {
+        ports: service.loopbackPorts.map(([publishedPort, targetPort, protocol]) => ({
+          name: portNameFor([LOOPBACK_ADDRESS]),
+          publishedPort,
+          targetPort,
+          protocol,
+        })),
+      },
       ports: (service.ports ?? []).map(([publishedPort, targetPort, protocol]) => ({
         publishedPort,
         targetPort,
