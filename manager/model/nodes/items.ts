@@ -32,7 +32,6 @@ import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { allowedServices } from '../services/allow-from.ts';
-import type { GapPhase } from '../services/planned-gap.ts';
 import { holdsConnections } from '../services/scaling.ts';
 import { isDown, isJoining } from './node-state.ts';
 
@@ -147,6 +146,12 @@ function hostNamesOf(task: Task, aliases: readonly string[], onlineNode: boolean
     ...new Set([isCurrent ? hostname : '', containerId.slice(0, SHORT_ID), ...aliases]),
   ].filter((name) => name !== '');
 }
+
+/**
+ * The phase of a planned gap. In `joining`, a new task listens but keeps failing its health check. A member of a clustered
+ * database can need connections from its peers to pass that check, so those connections must not be held.
+ */
+export type GapPhase = 'replacing' | 'joining';
 
 /** Returns a service's virtual IP on a network, or undefined if it has none there. `gap` is the result of `plannedGapOf`. */
 export function vipOf(service: Service, network: Network, gap?: GapPhase): ServiceVip | undefined {

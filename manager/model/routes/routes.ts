@@ -9,9 +9,9 @@ import { meetsConstraints, parseConstraints } from '../../../shared/model/servic
 import type { ReadView } from '../../store/types.ts';
 import { textData } from '../secret-data.ts';
 import { canarySplitOf } from '../services/canary.ts';
-import { plannedGapOf } from '../services/planned-gap.ts';
 import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
 import { internalAddressesOf } from './internal-routes.ts';
+import { plannedGapOf } from './planned-gap.ts';
 import { awaitsFirstListener, notListeningIds } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';
 

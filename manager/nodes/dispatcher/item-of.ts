@@ -7,8 +7,8 @@ import {
   takesTraffic,
   vipOf,
 } from '../../model/nodes/items.ts';
+import { plannedGapOf } from '../../model/routes/planned-gap.ts';
 import { withoutCopy } from '../../model/secret-data.ts';
-import { plannedGapOf } from '../../model/services/planned-gap.ts';
 import { samplingOf } from '../../model/services/scaling.ts';
 import { drillTask, isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';

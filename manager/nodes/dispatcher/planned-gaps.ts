@@ -1,5 +1,6 @@
+import type { GapPhase } from '../../model/nodes/items.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
-import { type GapPhase, plannedGapOf } from '../../model/services/planned-gap.ts';
+import { plannedGapOf } from '../../model/routes/planned-gap.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 
 /** Detects when a service's planned gap begins, changes or ends, because its VIPs and routes must then be sent again. */

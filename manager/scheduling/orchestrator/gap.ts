@@ -1,5 +1,5 @@
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { gapOpenerOf, MAX_GAP_MS } from '../../model/services/planned-gap.ts';
+import { gapOpenerOf, MAX_GAP_MS } from '../../model/routes/planned-gap.ts';
 import type { ServiceContext } from './context.ts';
 import type { Entry, ServiceDraft, Slot } from './draft.ts';
 

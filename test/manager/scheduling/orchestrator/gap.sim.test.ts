@@ -3,7 +3,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { endpointOf } from '../../../../manager/model/nodes/items.ts';
-import { MAX_GAP_MS } from '../../../../manager/model/services/planned-gap.ts';
+import { MAX_GAP_MS } from '../../../../manager/model/routes/planned-gap.ts';
 import { AssignmentIndex } from '../../../../manager/nodes/dispatcher/assignments.ts';
 import { createAction, taskStatusAction, updateAction } from '../../../../manager/store/tables.ts';
 import type { ServiceVip } from '../../../../shared/gen/shoal/v1/dispatcher.ts';

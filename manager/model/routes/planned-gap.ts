@@ -10,19 +10,14 @@ import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import type { ReadView } from '../../store/types.ts';
+import type { GapPhase } from '../nodes/items.ts';
 import { isDown } from '../nodes/node-state.ts';
-import { isLateToListen, listensOnNoRoute } from '../routes/route-readiness.ts';
-import { replicaTasks, slotIdOf } from './replica-tasks.ts';
-import { isUpdating } from './service-policy.ts';
+import { replicaTasks, slotIdOf } from '../services/replica-tasks.ts';
+import { isUpdating } from '../services/service-policy.ts';
+import { isLateToListen, listensOnNoRoute } from './route-readiness.ts';
 
 /** Maximum length of a gap after the old task has exited. Linux gives up a connection attempt after about the same time. */
 export const MAX_GAP_MS = 120_000;
-
-/**
- * In the phase `joining`, a new task listens but keeps failing its health check. A member of a clustered database can
- * need connections from its peers to pass that check, so those connections must not be held.
- */
-export type GapPhase = 'replacing' | 'joining';
 
 /**
  * Returns the phase of a service's planned gap, or undefined if it has none. The gap begins with the commit that stops the
