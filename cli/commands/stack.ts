@@ -52,7 +52,7 @@ const RELEASE_FLAGS = {
       'Maximum time to wait for services to converge, applied separately to each wait during the deployment (default: 15m, plus the timeouts of pre_start steps)',
   },
   'allow-downtime': {
-    about: 'Update services even if that leaves too few ready replicas, or a port without a server',
+    about: 'Update services even if that leaves too few ready replicas',
   },
   'allow-shared-volumes': {
     about: 'Let services write to a volume or a host path that another stack writes to',

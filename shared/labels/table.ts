@@ -139,7 +139,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     format: 'A path, or `false`',
     default: '`/`',
     description:
-      "The path that Shoal requests at the end of a deployment, to [check that the service's published HTTP ports respond](http-routes.md#probes). `false` turns the check off.",
+      "The path that Shoal requests from new tasks and at the end of a deployment, to [check that the service's web ports respond](http-routes.md#probes). `false` turns the check off.",
   },
   [names.HTTP_PORT_LABEL]: {
     ...setting('http', 'service'),

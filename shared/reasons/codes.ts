@@ -59,8 +59,8 @@ export const FIELDS = {
   'not-listening': { ports: 'string' },
   /** The task is kept unready for up to `seconds` after its start. `awaited` is what it has to do, such as "listen on port 80". */
   'awaits-response': { awaited: 'string', seconds: 'number' },
-  /** The wait of `awaits-response` has timed out. The task counts as ready, unless `isHeld` is set. */
-  'not-responding': { awaited: 'string', isHeld: 'boolean?' },
+  /** The wait of `awaits-response` has timed out. The task counts as ready, unless `isHeld` is set. With `status`, the task fails its trial. */
+  'not-responding': { awaited: 'string', isHeld: 'boolean?', status: 'number?' },
   /** The task runs, but `closed_ports` or `closed_targets` of its status is set. */
   'port-closed': { text: 'string' },
   /** The task is about to stop, and waits until no node sends connections to it. */

@@ -64,10 +64,12 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'not-listening': ({ ports }) =>
     `started: waiting for the container to listen on ${ports || 'a port'}`,
   'awaits-response': ({ awaited, seconds }) => `its container has up to ${seconds} s to ${awaited}`,
-  'not-responding': ({ awaited, isHeld }) =>
-    isHeld
-      ? `its container does not ${awaited}, as the previous version did: see its logs. If that is intended, give it a health check or set "healthcheck: {disable: true}". If it waits for the old task to exit, set "order: stop-first"`
-      : `its container does not ${awaited}: see its logs, or give it a health check`,
+  'not-responding': ({ awaited, isHeld, status }) =>
+    status !== undefined
+      ? `its container returns status ${status} ${awaited.replace(/^respond to/, 'for')}, where the previous version did not: see its logs`
+      : isHeld
+        ? `its container does not ${awaited}, as the previous version did: see its logs. If that is intended, give it a health check or set "healthcheck: {disable: true}". If it waits for the old task to exit, set "order: stop-first"`
+        : `its container does not ${awaited}: see its logs, or give it a health check`,
   'port-closed': ({ text }) => text,
   'drain-slow': ({ nodes }) => `cannot stop yet: ${nodes} may still send connections to this task`,
   'stop-slow': ({ seconds }) =>

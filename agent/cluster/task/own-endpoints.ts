@@ -4,9 +4,9 @@
 import type { AssignmentChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
 import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
-import { routePorts } from '../../../shared/model/http/routes.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
+import { listensOnNoRoute } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
 import { type AssignmentSet, valueOfKind } from './assignment-set.ts';
@@ -26,7 +26,7 @@ export function changesForStatus(set: Items, task: Task, status: TaskStatus): As
   const keys = task.networks.map(({ networkId }) => keyOf.endpoint(networkId, task.id));
   return [
     ...keys.flatMap((key) => endpointChange(set, key, ready, starting)),
-    ...(ready ? routeChanges(set, task, status.closedPorts?.ports ?? []) : []),
+    ...(ready ? routeChanges(set, { ...task, status }) : []),
   ];
 }
 
@@ -55,14 +55,13 @@ function endpointChange(
   return [{ key, item: { item: { $case: 'endpoint', value: { ...endpoint, ready, starting } } } }];
 }
 
-function routeChanges(set: Items, task: Task, closed: readonly number[]): AssignmentChange[] {
+function routeChanges(set: Items, task: Task): AssignmentChange[] {
   const keys = [keyOf.routes(task.serviceId), keyOf.internalRoutes(task.serviceId)];
   return keys.flatMap((key): AssignmentChange[] => {
     const service = valueOfKind('routes', set.item(key));
     if (service === undefined) return [];
     const listed = service.notListening?.taskIds ?? [];
-    const isClosed =
-      closed.length > 0 && routePorts(service.routes).every((port) => closed.includes(port));
+    const isClosed = listensOnNoRoute(task);
     if (listed.includes(task.id) === isClosed) return [];
     const taskIds = isClosed ? [...listed, task.id] : listed.filter((id) => id !== task.id);
     const value = { ...service, notListening: { taskIds } };

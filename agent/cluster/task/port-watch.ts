@@ -25,6 +25,8 @@ export type RequiredPorts = Readonly<{
   tcp: readonly number[];
   /** The targets of published UDP ports. A task that listens on one of them needs no TCP port. */
   udp: readonly number[];
+  /** The ports in `tcp` that get no traffic until they are open. See `Task.awaited_ports`. */
+  awaited?: readonly number[];
 }>;
 
 /** The required ports that are closed. `problem` is empty while the process may just be starting. */
@@ -41,6 +43,8 @@ type Options = Readonly<{
   /** How long the process has already been running. */
   ranMs: number;
   signal: AbortSignal;
+  /** Called with the open ports after each check. */
+  onRead?: (open: ReadonlySet<string>) => void;
   onChange: () => void;
 }>;
 
@@ -81,6 +85,7 @@ export class PortWatch {
     const [open, loopback] = [await readPorts(), await readPorts('loopback')];
     // The ports of a process that has exited are closed, whether or not it ever listened.
     if (signal.aborted) return;
+    this.#options.onRead?.(open);
     const ranMs = clock.monotonicMs() - this.#startedAtMs;
     const finding = portFinding(this.#expected, open, loopback, ranMs);
     const before = this.finding;
@@ -107,6 +112,11 @@ export class PortWatch {
 /** Returns the ports of the task's routes, or else the targets of its published ports. */
 export function requiredPorts(task: Task): RequiredPorts {
   const routed = routePorts(routesOfTask(task));
+  const awaited = task.awaitedPorts?.ports;
+  if (awaited !== undefined) {
+    const kind = routed.length > 0 ? 'route' : 'published';
+    return { kind, tcp: [...new Set([...routed, ...awaited])], udp: [], awaited };
+  }
   if (routed.length > 0) return { kind: 'route', tcp: routed, udp: [] };
   const ports = canObserveTargets(task) ? task.ports : [];
   const targets = (wanted: string) => {
@@ -132,6 +142,10 @@ function canObserveTargets({ spec, ports, jobIteration }: Task): boolean {
 }
 
 const WORDING = {
+  awaited: {
+    uses: 'an address is to move to',
+    remedy: 'correct the port, or change the application in the same deployment',
+  },
   route: {
     uses: 'the HTTP route uses',
     remedy: 'set "port" in x-http, or the label shoal.http.port',
@@ -144,7 +158,7 @@ const WORDING = {
 
 /** Compares the required ports with those that the process listens on. Returns undefined if they are open. */
 export function portFinding(
-  { kind, tcp, udp }: RequiredPorts,
+  { kind, tcp, udp, awaited }: RequiredPorts,
   reachable: ReadonlySet<string>,
   loopback: ReadonlySet<string>,
   ranMs: number,
@@ -159,7 +173,8 @@ export function portFinding(
   const listensElsewhere = local.length > 0 || open.length > 0;
   const finding = { kind, closed: { ports, listensElsewhere } };
   if (ranMs < (listensElsewhere ? OTHER_PORT_MS : PUBLISHED_MS)) return { ...finding, problem: '' };
-  const { uses, remedy } = WORDING[kind];
+  const { uses, remedy } =
+    WORDING[ports.some((port) => awaited?.includes(port)) ? 'awaited' : kind];
   const reason =
     local.length > 0
       ? 'listens there only on localhost: make it listen on 0.0.0.0'

@@ -4,17 +4,9 @@ import { doubledMs } from '../../../shared/async/backoff.ts';
 import { within } from '../../../shared/async/within.ts';
 import { alignedMs, type Clock, sleepOrAbort } from '../../../shared/clock.ts';
 import { type Listeners, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import {
-  hostOf,
-  PROBE_INTERVAL_MS,
-  PROBE_TIMEOUT_MS,
-  type Probe,
-  probePathOf,
-} from '../../../shared/model/http/probe.ts';
+import { PROBE_INTERVAL_MS } from '../../../shared/model/http/probe.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
-import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
-import { LOOPBACK_ADDRESS } from '../../../shared/model/network/port-address.ts';
 import { isUnresponsive, MAX_STARTUP_MS } from '../../../shared/model/service/readiness.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import {
@@ -25,18 +17,15 @@ import {
   readinessDelayMs,
   untilReady,
 } from './listening.ts';
+import { pageOf } from './pages.ts';
+import {
+  addressFor,
+  type CheckPort,
+  type CheckResult,
+  type PortCheck,
+  timedCheck,
+} from './port-check.ts';
 import { portsText, tcpPorts } from './port-watch.ts';
-
-/** A connection to a task's port. Without `request`, it sends no data, and is half-closed at once. */
-export type PortCheck = Readonly<{
-  address: string;
-  port: number;
-  request?: Omit<Probe, 'address' | 'port'> | undefined;
-}>;
-
-/** `closed` means that the process has closed the connection without a response. `failed` includes an abort. */
-export type CheckResult = 'responded' | 'closed' | 'failed';
-export type CheckPort = (check: PortCheck, signal: AbortSignal) => Promise<CheckResult>;
 
 type Options = Readonly<{
   task: () => Task;
@@ -55,6 +44,8 @@ type Options = Readonly<{
   hasUnreadInput: () => Promise<boolean>;
   /** Called with what the task is waiting for, unless it is ready at once. */
   onWait: (message: Reason | 'started') => void;
+  /** Called with the result of each request. */
+  onResponse: (port: number, result: CheckResult) => void;
   /** Called when the result has changed after the task became ready. */
   onChange: () => void;
 }>;
@@ -66,7 +57,6 @@ const QUICK_RESPONSE_MS = 500;
 /** The wait for a response if the predecessor never sent one either. */
 const DOUBTFUL_RESPONSE_MS = 3_000;
 const RETRY_PAUSES = { firstMs: 50, lastMs: 1_000 };
-const REQUEST_TIMEOUTS = { firstMs: PROBE_TIMEOUT_MS, lastMs: 60_000 };
 /** How long after its start the ports of a ready task are watched, if it has not opened any. */
 const SILENT_WATCH_MS = 600_000;
 /** The pause between two looks at the ports of a ready task is a share of its age. */
@@ -158,6 +148,18 @@ export class Readiness {
     void this.#watchLaterPorts();
   }
 
+  /** Records the open ports among `Task.awaited_ports`, which a task can open at any age. */
+  recordAwaited(open: ReadonlySet<string>): void {
+    const { task, onChange } = this.#options;
+    const known = this.#ports;
+    const added = (task().awaitedPorts?.ports ?? []).filter(
+      (port) => open.has(`${port}/tcp`) && !known?.includes(port),
+    );
+    if (known === undefined || added.length === 0) return;
+    this.#ports = [...known, ...added].sort((a, b) => a - b);
+    onChange();
+  }
+
   async #untilListening(wasReady: boolean): Promise<void> {
     const { readPorts, onWait, ...options } = this.#options;
     const { earlier, ...declared } = options.expected;
@@ -242,24 +244,17 @@ export class Readiness {
   }
 
   async #passes({ port, request }: Omit<PortCheck, 'address'>, round: number): Promise<boolean> {
-    const { task, checkPort, clock, signal } = this.#options;
+    const { task, checkPort, signal } = this.#options;
     this.#awaited = request
       ? `respond to GET ${request.path} on port ${port}`
       : `handle a connection on port ${port}`;
-    const addresses = addressesOf(task());
-    // A server can be bound to the address of one network.
-    const address = addresses[(round - 1) % addresses.length] ?? LOOPBACK_ADDRESS;
+    const address = addressFor(task(), round);
     // A server closes an empty connection once it has read the end of the input. If the connection fails, Shoal cannot
     // learn more.
     if (request === undefined) return checkPort({ address, port }, signal).then(() => true);
-    const late = new AbortController();
-    const timer = clock.after(doubledMs(round, REQUEST_TIMEOUTS), () => late.abort());
-    const result = await checkPort(
-      { address, port, request },
-      AbortSignal.any([signal, late.signal]),
-    );
-    timer.cancel();
-    return result === 'responded';
+    const result = await timedCheck(this.#options, { address, port, request }, round);
+    this.#options.onResponse(port, result);
+    return result !== 'closed' && result !== 'failed';
   }
 
   async #watchLaterPorts(): Promise<void> {
@@ -284,7 +279,9 @@ export class Readiness {
     const isFixed = (port: number) =>
       port < EPHEMERAL_PORTS.min || port > EPHEMERAL_PORTS.max || expected.ports.has(`${port}/tcp`);
     const ports = new Set([...known, ...tcpPorts(open).filter(isFixed)]);
-    this.#ports = [...ports].slice(0, MAX_RECORDED_PORTS).sort((a, b) => a - b);
+    this.#ports = [...ports]
+      .slice(0, Math.max(known.length, MAX_RECORDED_PORTS))
+      .sort((a, b) => a - b);
     this.#isSilent &&= !isListening(open, expected);
     return this.#ports.length > known.length || this.#isSilent !== wasSilent;
   }
@@ -292,19 +289,7 @@ export class Readiness {
 
 /** Returns a check for each open port of the task's routes. A port whose routes allow no probe gets no request. */
 function routeChecks(task: Task, open: ReadonlySet<string>): Omit<PortCheck, 'address'>[] {
-  const routes = routesOfTask(task);
-  return routePorts(routes)
+  return routePorts(routesOfTask(task))
     .filter((port) => open.has(`${port}/tcp`))
-    .map((port) => {
-      const [request] = routes.flatMap((route) => {
-        const path = route.port === port ? probePathOf(route) : undefined;
-        const { protocol, requestHeaders: headers } = route;
-        return path === undefined ? [] : { protocol, host: hostOf(route), path, headers };
-      });
-      return { port, request };
-    });
-}
-
-function addressesOf({ networks }: Task): string[] {
-  return networks.flatMap(({ addresses }) => addresses.slice(0, 1).map(withoutPrefix));
+    .map((port) => ({ port, request: pageOf(task, port)?.request }));
 }

@@ -474,6 +474,7 @@ export class TaskRunner {
       pid,
       task: () => this.#task,
       restarts: this.#runs.restarts,
+      wasReady: this.#runs.firstReadyAtMs !== undefined,
       drain: this.#drain,
       onProgress: (event) => {
         if (this.#process !== process) return;

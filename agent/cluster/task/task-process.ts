@@ -30,12 +30,14 @@ import { type Evidence, type FailedProbe, withProbe } from './health-diagnosis.t
 import { importPorts, ownWrites, untilImported, type WriteDeps } from './import-watch.ts';
 import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
+import type { CheckResult, PortCheck } from './port-check.ts';
 import { type PortFinding, PortWatch } from './port-watch.ts';
 import { runPreStop } from './pre-stop.ts';
-import { type CheckResult, type PortCheck, Readiness } from './readiness.ts';
+import { Readiness } from './readiness.ts';
 import { serverPorts, watchForServer } from './server-watch.ts';
 import { networkOwnerName } from './shared-network.ts';
 import type { Killed, Progress, Result } from './state-machine.ts';
+import { Trial } from './trial.ts';
 
 export type TaskProcessDeps = Readonly<{
   runtime: Runtime;
@@ -64,6 +66,8 @@ type TaskProcessOptions = Readonly<{
   task: () => Task;
   /** The number of the process's run. */
   restarts: number;
+  /** Whether the task has been ready before, in this run or an earlier one. */
+  wasReady: boolean;
   drain: Drain;
   onProgress: (event: Progress) => void;
   /** Called when `portFinding` has changed. */
@@ -95,6 +99,7 @@ export class TaskProcess {
   readonly #exited = new AbortController();
   readonly #exit: Promise<Outcome>;
   #readiness: Readiness | undefined;
+  #trial: Trial | undefined;
   #hasBeenHealthy = false;
   /** Called when the task has changed. */
   #onTaskChanged: () => void = () => undefined;
@@ -127,11 +132,12 @@ export class TaskProcess {
   }
 
   get listeners(): Listeners | undefined {
-    return this.#readiness?.listeners;
+    const listeners = this.#readiness?.listeners;
+    return listeners && (this.#trial?.addTo(listeners) ?? listeners);
   }
 
   get missingResponse(): Reason | undefined {
-    return this.#readiness?.missingResponse;
+    return this.#trial?.failure ?? this.#readiness?.missingResponse;
   }
 
   get isImporting(): boolean {
@@ -217,6 +223,7 @@ export class TaskProcess {
       clock,
       ranMs: uptimeMs,
       signal,
+      onRead: (open) => this.#readiness?.recordAwaited(open),
       onChange,
     });
     this.#portWatch = portWatch;
@@ -243,19 +250,33 @@ export class TaskProcess {
       ranMs: uptimeMs,
       isAwaited: () => this.#deps.isHeld?.(task().serviceId) === true,
     };
+    const checking = {
+      ...waiting,
+      signal: AbortSignal.any([signal, failed.signal]),
+      task,
+      readPorts,
+      checkPort: (one: PortCheck, within: AbortSignal) => this.#deps.checkPort(pid, one, within),
+      hasOtherBackend: () => this.#deps.hasBackend?.(task().serviceId) === true,
+      onWait: (message: Reason | 'started') => onProgress({ kind: 'not-ready', message }),
+      onChange: this.#options.onListenersChanged,
+    };
+    const lacksTarget = () => portWatch.finding?.kind === 'published';
+    const trial =
+      expected && check?.test[0] !== 'NONE' ? new Trial({ ...checking, lacksTarget }) : undefined;
+    this.#trial = trial;
+    let isAdmitted = false;
+    const learn = () => isAdmitted && trial?.learn(this.#readiness?.listeners?.ports ?? []);
     const readiness =
       expected &&
       new Readiness({
-        ...waiting,
-        signal,
-        task,
+        ...checking,
         expected,
-        readPorts,
-        checkPort: (portCheck, within) => this.#deps.checkPort(pid, portCheck, within),
-        hasOtherBackend: () => this.#deps.hasBackend?.(task().serviceId) === true,
         hasUnreadInput: async () => (await this.#deps.pendingInput(pid)) === 'unread',
-        onWait: (message) => onProgress({ kind: 'not-ready', message }),
-        onChange: this.#options.onListenersChanged,
+        onResponse: (port, result) => trial?.note(port, result),
+        onChange: () => {
+          learn();
+          checking.onChange();
+        },
       });
     this.#readiness = readiness;
     const verdicts = monitorHealth({
@@ -298,6 +319,9 @@ export class TaskProcess {
             if (isFirst) this.#onFirstHealthy();
             if (isFirst) await readiness?.watch();
             await portWatch.check();
+            if (isFirst && !this.#options.wasReady) await trial?.untilAdmitted();
+            isAdmitted = true;
+            learn();
             if (!failed.signal.aborted) onProgress({ kind: 'healthy' });
           } else if (this.#incompleteData() === undefined) {
             return fail(output);

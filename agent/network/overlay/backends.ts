@@ -1,4 +1,5 @@
 import type { ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { PortConfig } from '../../../shared/gen/shoal/v1/objects.ts';
 import { hostAddressesOf } from '../../../shared/model/network/port-address.ts';
 import type { Backend } from '../kernel/slots.ts';
 import { addressIn, type Family } from '../model/family.ts';
@@ -23,12 +24,35 @@ export function backendsOf(slice: NetworkSlice, serviceId: string, family: Famil
     : ready;
 }
 
+/**
+ * Returns a function that adds the target of a published port to the address of each backend. A task that does not serve
+ * the port is omitted, unless no task does.
+ */
+export function portTargets({ previousTargets }: ServiceVip, backends: readonly Backend[]) {
+  const byTask = new Map<string, ReadonlyMap<string, number>>();
+  for (const { taskIds, ports } of previousTargets?.groups ?? []) {
+    const targets = new Map(ports.map((port) => [keyOf(port), port.targetPort]));
+    for (const id of taskIds) byTask.set(id, targets);
+  }
+  return ({ key, targetPort }: Readonly<{ key: string; targetPort: number }>): Backend[] => {
+    const targetOf = ({ taskId }: Backend) => byTask.get(taskId)?.get(key) ?? targetPort;
+    const serving = backends.filter((one) => targetOf(one) !== 0);
+    return (serving.length > 0 ? serving : backends).map((one) => ({
+      taskId: one.taskId,
+      address: `${one.address} . ${targetOf(one) || targetPort}`,
+    }));
+  };
+}
+
+const keyOf = ({ protocol, publishedPort }: PortConfig) =>
+  `${protocol || 'tcp'} . ${publishedPort}`;
+
 /** Returns a service's ingress ports, keyed as in the host's nftables table. */
 export function publishedKeys({ ports: published }: ServiceVip) {
   return published
     .filter(({ publishMode, publishedPort }) => publishMode !== 'host' && publishedPort !== 0)
     .map((port) => ({
-      key: `${port.protocol || 'tcp'} . ${port.publishedPort}`,
+      key: keyOf(port),
       targetPort: port.targetPort,
     }));
 }
@@ -36,7 +60,7 @@ export function publishedKeys({ ports: published }: ServiceVip) {
 /** Returns a service's ingress ports that are published only on loopback addresses, keyed like `publishedKeys`. */
 export function loopbackKeys({ loopback }: ServiceVip) {
   return (loopback?.ports ?? []).map((port) => ({
-    key: `${port.protocol || 'tcp'} . ${port.publishedPort}`,
+    key: keyOf(port),
     port: port.publishedPort,
     targetPort: port.targetPort,
     addresses: hostAddressesOf(port),

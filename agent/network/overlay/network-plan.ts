@@ -26,7 +26,7 @@ import {
 } from '../model/names.ts';
 import type { NetworkSlice } from '../model/slice.ts';
 import type { ViewDiff } from '../model/view-index.ts';
-import { backendsOf, heldPortKeys, loopbackKeys, publishedKeys } from './backends.ts';
+import { backendsOf, heldPortKeys, loopbackKeys, portTargets, publishedKeys } from './backends.ts';
 import { DesiredState, type PartWriter } from './desired-state.ts';
 import { natAddress } from './nat-addresses.ts';
 import {
@@ -278,13 +278,9 @@ export class NetworkPlan implements Plan<NetworkInputs> {
     if (isHeld) for (const key of heldPortKeys(vip)) part.element(family, 'held', key);
     if (backends.length === 0) return;
     // Loopback ports are not in the set `targets`, so other tasks on the ingress network cannot connect to them.
-    for (const { key, targetPort } of [...publishedKeys(vip), ...loopbackKeys(vip)]) {
-      const targets = backends.map((each) => ({
-        taskId: each.taskId,
-        address: `${each.address} . ${targetPort}`,
-      }));
-      this.#writeSlots(part, family, 'port', key, targets);
-    }
+    const targetsOf = portTargets(vip, backends);
+    for (const port of [...publishedKeys(vip), ...loopbackKeys(vip)])
+      this.#writeSlots(part, family, 'port', port.key, targetsOf(port));
   }
 
   #writeSlots(

@@ -1,14 +1,14 @@
 // Chooses a task for a probe, and has a node send the requests. A proxy's node sends those of a route. The task's own
 // node sends those of a published port, because a cluster without routes has no proxy.
 import type { Clock } from '../../../shared/clock.ts';
-import { messageOf, ShoalError } from '../../../shared/errors.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
-import {
-  type Node,
+import type {
+  Node,
   PortConfig,
-  type Service,
-  type Task,
-  type Visit,
+  Service,
+  Task,
+  Visit,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { parseJson } from '../../../shared/json/fields.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -22,6 +22,7 @@ import {
   probeResponseJson,
   ROUTE_PROBE_PATH,
 } from '../../../shared/model/http/probe.ts';
+import { type Arrival, followRedirects, type Site } from '../../../shared/model/http/redirects.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { hostAddressesOf, LOOPBACK_ADDRESS } from '../../../shared/model/network/port-address.ts';
@@ -35,10 +36,10 @@ import { displayName } from '../../model/find.ts';
 import { isIngress, takesTraffic } from '../../model/nodes/items.ts';
 import { hasOtherTargets } from '../../model/routes/route-targets.ts';
 import { proxyNodeFilter } from '../../model/routes/routes.ts';
+import { hasTarget } from '../../model/services/port-targets.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';
-import { type Arrival, followRedirects, type Site } from './redirects.ts';
 import { authorityOf, isProbedByName, type Target } from './targets.ts';
 
 export type ProbeDeps = Readonly<{ store: ReadView; clock: Clock; log: Log; getFromNode: NodeGet }>;
@@ -74,7 +75,7 @@ export async function probeTarget(
   const { store, clock, log } = deps;
   const { route, port, path } = target;
   const tasks = backendsOf(store, service, route ?? { port: port.targetPort }).filter(
-    (one) => !hasOtherTargets(one, service),
+    (one) => !hasOtherTargets(one, service) && (!port || hasTarget(one, port)),
   );
   const task = tasks[turn % tasks.length];
   const plan =
@@ -97,21 +98,6 @@ export async function probeTarget(
     }
   }
   return undefined;
-}
-
-/** Reports whether a task responds to HTTP on a port. Throws if its node cannot send the request. */
-export async function respondsOn(
-  deps: Omit<ProbeDeps, 'log'>,
-  task: Task,
-  targetPort: number,
-  signal: AbortSignal,
-): Promise<boolean> {
-  const port = PortConfig.fromPartial({ targetPort, publishedPort: targetPort });
-  const plan = portPlan(deps.store, task, port, { path: '/' });
-  const [node] = plan?.nodes ?? [];
-  if (!plan || !node) throw new ShoalError('unimplemented', 'its node cannot send a probe');
-  const request = { path: '/', cookie: '', timeoutMs: plan.timeoutMs };
-  return (await send(deps, node, plan, request, signal)).status !== 0;
 }
 
 function routePlan(view: ReadView, task: Task, route: HttpRoute, path: string): Plan | undefined {

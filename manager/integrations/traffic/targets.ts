@@ -4,7 +4,7 @@ import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { hostOf, portProbeOf, probePathOf } from '../../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
-import { WEB_PORTS } from '../../../shared/model/http/web-ports.ts';
+import { isWebPort } from '../../../shared/model/http/web-ports.ts';
 import { isJob } from '../../../shared/model/jobs/jobs.ts';
 
 /** A route or a published port, and the path that a probe requests from a task. */
@@ -17,10 +17,6 @@ export type Target = Readonly<
     isHttp?: boolean;
   } & ({ route: HttpRoute; port?: undefined } | { route?: undefined; port: PortConfig })
 >;
-
-/** Users publish other protocols on ports such as 3000 and 5000, but hardly on these. */
-const PUBLIC_WEB_PORTS = new Set([80, 8080]);
-const TLS_PORTS = new Set([443, 8443]);
 
 export function targetsOf(service: Service): Target[] {
   const { spec, endpoint } = service;
@@ -91,8 +87,5 @@ function portPathOf(
     const paths = own.map((route) => (route.protocol === 'http' ? probePathOf(route) : undefined));
     return paths.includes(undefined) ? undefined : setting || paths[0];
   }
-  const isWeb =
-    WEB_PORTS.has(targetPort) ||
-    (PUBLIC_WEB_PORTS.has(publishedPort) && !TLS_PORTS.has(targetPort));
-  return isWeb ? setting || '/' : undefined;
+  return isWebPort({ targetPort, publishedPort }) ? setting || '/' : undefined;
 }

@@ -1,5 +1,5 @@
-// An update can change a route's port or protocol together with the image. The old tasks then do not serve the new
-// target, so the proxies use the routes in their labels until they are replaced.
+// The proxies reach each task on the port and with the protocol of the routes in its labels. These differ from the
+// service's until an update has replaced the task, or until the task listens on a new port.
 
 import type { HttpRoute, PreviousTarget } from '../../../shared/gen/shoal/v1/ingress.ts';
 import {
@@ -11,20 +11,16 @@ import {
 import { HTTP_PREFIX } from '../../../shared/labels/names.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import { isUpToDate } from '../services/spec-change.ts';
 
 type Labels = Task['serviceLabels'];
 
-/** Returns the ports and protocols of the outdated tasks, where they differ from those of the service's routes. */
+/** Returns the ports and protocols of the tasks, where they differ from those of the service's routes. */
 export function previousTargetsOf(service: Service, tasks: Iterable<Task>): PreviousTarget[] {
   const routes = routesOfSpec(service.spec);
   const targets = new Map<string, PreviousTarget>();
   for (const task of tasks) {
-    if (task.specVersion >= service.specVersion) continue;
     if (isTerminal(task.status?.state ?? TaskState.NEW)) continue;
-    const moved = differencesOf(routes, task);
-    if (moved.length === 0 || isUpToDate(task, service)) continue;
-    for (const [{ name }, own] of moved) {
+    for (const [{ name }, own] of differencesOf(routes, task)) {
       if (own === undefined) continue;
       const { port, protocol } = own;
       const key = `${name} ${port} ${protocol}`;

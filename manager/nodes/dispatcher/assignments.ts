@@ -34,6 +34,7 @@ import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
 import { getOrCreate, NodeDependencies, removeMember } from './node-dependencies.ts';
 import { PlannedGaps } from './planned-gaps.ts';
+import { PreviousTargets } from './previous-targets.ts';
 import { ProxyItems } from './proxy-items.ts';
 import { ReservedNames } from './reserved-names.ts';
 import { Samplings } from './samplings.ts';
@@ -92,6 +93,7 @@ export class AssignmentIndex implements TopicContent {
   readonly #proxy: ProxyItems;
   readonly #reservedNames: ReservedNames;
   readonly #gaps: PlannedGaps;
+  readonly #previousTargets: PreviousTargets;
   readonly #encoded = new EncodedItems();
 
   /**
@@ -112,6 +114,7 @@ export class AssignmentIndex implements TopicContent {
       this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE),
     );
     this.#gaps = new PlannedGaps(view);
+    this.#previousTargets = new PreviousTargets(view);
     this.#proxy = new ProxyItems(view, {
       itemChanged: (topic, key) => {
         this.#encoded.forget(key);
@@ -240,6 +243,10 @@ export class AssignmentIndex implements TopicContent {
 
   apply(batch: ChangeBatch): void {
     for (const change of batch.changes) this.#applyOne(change);
+    for (const serviceId of this.#previousTargets.apply(batch)) {
+      for (const networkId of this.#ingress)
+        this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE);
+    }
     this.#reservedNames.apply(batch);
     const changedGaps = this.#gaps.apply(batch);
     for (const serviceId of changedGaps) {

@@ -3,12 +3,14 @@ import {
   endpointOf,
   hostWithTasks,
   type Item,
+  isIngress,
   isKnown,
   takesTraffic,
   vipOf,
 } from '../../model/nodes/items.ts';
 import { plannedGapOf } from '../../model/routes/planned-gap.ts';
 import { withoutCopy } from '../../model/secret-data.ts';
+import { previousPortTargetsOf } from '../../model/services/port-targets.ts';
 import { samplingOf } from '../../model/services/scaling.ts';
 import { drillTask, isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -55,7 +57,14 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
       const network = view.get('network', first);
       const service = view.get('service', second);
       const value = service && network && vipOf(service, network, plannedGapOf(view, service));
-      return value && { $case: 'vip', value };
+      if (!service || !value) return undefined;
+      const groups = isIngress(network)
+        ? previousPortTargetsOf(service, view.tasksOfService(second))
+        : [];
+      return {
+        $case: 'vip',
+        value: groups.length > 0 ? { ...value, previousTargets: { groups } } : value,
+      };
     }
     default: {
       const task = view.get('task', second);

@@ -18,7 +18,6 @@ import { beforeOtherReleases, beforeOutsideChanges } from './earlier-specs.ts';
 import { protectsGroups } from './group-renames.ts';
 import { historyOf } from './history.ts';
 import { withMountsOfTasks } from './kept-mounts.ts';
-import { movedPortRefusals } from './moved-ports.ts';
 import { type Entry, refusalText } from './plan.ts';
 import {
   factsFor,
@@ -80,11 +79,10 @@ export async function checkDeployment(
   const leftOver = leftOverAmong(readable, watched);
   const sources = sourcesInQuestion(readable, { leftOver }).filter((one) => known.has(one));
   const specs = allowed.flatMap(({ action, spec }) => (action === 'keep' ? [] : spec));
-  const [states, deleted, removed, ofPorts] = await Promise.all([
+  const [states, deleted, removed] = await Promise.all([
     storageStates(deps, sources, signal),
     deletedCopies(deps, specs, signal),
     removedVolumes(deps, caller, request.keepData ? [] : specs, signal),
-    movedPortRefusals(deps, request.allowDowntime ? [] : allowed, signal),
   ]);
   warnings.push(...removedVolumeWarnings(removed));
   const storage = withoutRetiredData(store, entries, states);
@@ -92,8 +90,7 @@ export async function checkDeployment(
   const retired = request.allowDestructive
     ? []
     : retiredRefusals(store, allowed, deleted, carryFacts);
-  for (const { entry, error } of [...retired, ...ofPorts])
-    refusals.push(refusalText(entry, error.message));
+  for (const { entry, error } of retired) refusals.push(refusalText(entry, error.message));
   // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
   if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {
     const carried = requestedCarries(store, caller, entries, { storage, leftOver }, request);

@@ -236,6 +236,8 @@ class Runner {
       await this.#awaits(release, (converts ? convert() : undefined) ?? carryStep(store, release))
     )
       return;
+    const unserved = visits.failure(release);
+    if (unserved !== undefined) return this.#fail(release, unserved);
     const progress = this.#progressOf(release);
     const { memory, effect } = step(
       withRepairsFirst(store, release),

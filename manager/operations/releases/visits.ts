@@ -1,23 +1,25 @@
 // Visits a stack's addresses before and after a release.
 
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
-import {
-  type AddressResult,
-  type PortConfig,
-  type Release,
-  type Service,
-  type Task,
-  TaskState,
-  type Visit,
+import type {
+  AddressResult,
+  PortConfig,
+  Release,
+  Service,
+  ServiceSpec,
+  Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { PORT_PROBE_LABEL } from '../../../shared/labels/names.ts';
-import { MAX_IMPORT_MS } from '../../../shared/model/http/stop-time.ts';
+import { isInternal } from '../../../shared/model/http/internal-routes.ts';
+import { routePorts } from '../../../shared/model/http/routes.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { hasListenedOn, serves, servingOf } from '../../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';
 import { hasOutdatedPorts } from '../../model/routes/route-readiness.ts';
+import { specOf } from '../../model/services/release-specs.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -25,13 +27,14 @@ import {
   type Address,
   addressesOf,
   addressKey,
-  failed,
   unchecked,
   type Visited,
-  visitResult,
 } from './address-results.ts';
 import { observe } from './observe.ts';
 import { releaseId } from './record.ts';
+import type { Failure } from './step.ts';
+import { checkFaults, type FaultTimes, faultsOf } from './unserved.ts';
+import { type Past, type Starter, step, type VisitState } from './visit-step.ts';
 
 export type VisitDeps = Readonly<{
   store: ReadView;
@@ -45,12 +48,6 @@ type Baseline = Pick<Release, 'workingAddresses' | 'respondingAddresses'>;
 /** `visited` is set once all visits have ended, or one has failed the release. `warnings` are those that the release does not have yet. */
 type VisitProgress = Readonly<{ visited: Visited | undefined; warnings: readonly string[] }>;
 
-/** Sites use this status for maintenance and during their start, so it fails no release. */
-const UNAVAILABLE = 503;
-/** A proxy returns these statuses if its upstream does not listen. */
-const GATEWAY_STATUSES = new Set([502, 504]);
-const BROKEN_MS = 30_000;
-const NOTICE_MS = 5_000;
 const REPEAT_MS = 2_000;
 /** A site that hangs must not delay its own repair. */
 const PREVIEW_MS = 2_000;
@@ -60,10 +57,6 @@ const EXIT_REPORT_MS = 500;
 const PORT_CHANGE_MS = 5_000;
 const NO_BASELINE: Baseline = { workingAddresses: [], respondingAddresses: [] };
 const NO_TASKS = 'the service is scaled to zero';
-const NO_PROBE = 'no node could send a probe';
-
-/** A service that counts as ready, but has not opened a port yet. */
-type Starter = Readonly<{ name: string; isImporting: boolean }>;
 
 /** The visits since the services have become ready. `open` counts the addresses without a result. */
 type Watch = {
@@ -83,6 +76,7 @@ export class ReleaseVisits {
   #preview: { baseline?: Baseline } | undefined;
   #watch: Watch | undefined;
   #portChangeSinceMs: number | undefined;
+  #faultTimes: FaultTimes = new Map();
 
   /** `wake` is called when a method may return another result. */
   constructor(deps: VisitDeps, wake: () => void) {
@@ -97,18 +91,29 @@ export class ReleaseVisits {
     if (hasBegun || kindOf(release) === 'undo') return 'done';
     if (this.#preview === undefined) {
       const addresses = addressesOf(store, release);
-      const isSkipped = addresses.length === 0;
+      const taken = takenPorts(store, release);
+      const isSkipped = addresses.length + taken.length === 0;
       this.#preview = isSkipped ? { baseline: NO_BASELINE } : {};
-      if (!isSkipped) void this.#findBaseline(release, addresses);
+      if (!isSkipped) void this.#findBaseline(release, addresses, taken);
     }
     const { baseline } = this.#preview;
     if (baseline === undefined) return 'open';
     return isEmpty(baseline) ? 'done' : baseline;
   }
 
+  /** Returns the failure of a release whose tasks have not served for too long. Call it at each observation. */
+  failure(release: Release): Failure | undefined {
+    const { store, clock } = this.#deps;
+    const faults = faultsOf(store, release);
+    const { times, failure } = checkFaults(release, faults, this.#faultTimes, clock.monotonicMs());
+    this.#faultTimes = times;
+    return failure;
+  }
+
   /** Visits all addresses of a release whose services are ready. */
   after(release: Release): VisitProgress {
     const { store, clock } = this.#deps;
+    if (this.#faultTimes.size > 0) return { visited: undefined, warnings: [] };
     // A change of only the ports is ready at once, but the allocator publishes them and the nodes check them later.
     const isChanging = () => hasUnallocatedPort(store, release) || hasUncheckedPort(store, release);
     if (this.#watch === undefined && isChanging()) {
@@ -131,7 +136,11 @@ export class ReleaseVisits {
     this.#watch = undefined;
   }
 
-  async #findBaseline({ stack, number }: Release, addresses: readonly Address[]): Promise<void> {
+  async #findBaseline(
+    { stack, number }: Release,
+    addresses: readonly Address[],
+    taken: readonly string[],
+  ): Promise<void> {
     const { store, clock, traffic } = this.#deps;
     // Only a successful release clears its baseline. Without it, a second attempt would accept what the first one broke.
     const before = (count: number) => store.get('release', releaseId(stack, number - count));
@@ -140,7 +149,7 @@ export class ReleaseVisits {
     const isOpenUndo = previous && kindOf(previous) === 'undo' && stateOf(previous) !== 'deployed';
     const inherited = (isOpenUndo ? before(2) : previous) ?? NO_BASELINE;
     const working = new Set(inherited.workingAddresses);
-    const responding = new Set(inherited.respondingAddresses);
+    const responding = new Set([...inherited.respondingAddresses, ...taken]);
     const ended = new AbortController();
     const visits = addresses.map(async ({ service, target }) => {
       const { status = 0, error } = (await traffic.preview(service, target, ended.signal)) ?? {};
@@ -150,9 +159,12 @@ export class ReleaseVisits {
     });
     await Promise.race([Promise.all(visits), sleepOrAbort(clock, PREVIEW_MS, ended.signal)]);
     ended.abort();
-    const existing = new Set(
-      addresses.flatMap(({ service, target }) => [target.key, serviceKey(service)]),
-    );
+    const keysOf = ({ service, target: { key, route } }: Address) => [
+      key,
+      serviceKey(service),
+      ...(route ? [portKey(service, route.port)] : []),
+    ];
+    const existing = new Set([...addresses.flatMap(keysOf), ...taken]);
     const among = (keys: ReadonlySet<string>) =>
       [...existing].filter((key) => keys.has(key)).sort();
     const respondingAddresses = among(responding);
@@ -162,18 +174,9 @@ export class ReleaseVisits {
 
   #visitAll(release: Release): Watch {
     const watch: Watch = { stop: new AbortController(), open: 0, warnings: [], results: new Map() };
-    const known = new Set([...release.workingAddresses, ...release.respondingAddresses]);
     for (const address of addressesOf(this.#deps.store, release)) {
       watch.open++;
-      const { service, target } = address;
-      // A service that has moved to another port must respond there. A further port can have another protocol.
-      const hasMoved =
-        target.port && known.has(serviceKey(service)) && targetsOf(service).length === 1;
-      const visits =
-        known.has(target.key) || hasMoved
-          ? this.#repeatWhileBroken(release, address, watch)
-          : this.#repeatWhileStarting(release, address, watch);
-      void visits
+      void this.#repeat(release, address, watch)
         .then((result) => result && watch.results.set(addressKey(address), result))
         .finally(() => {
           watch.open--;
@@ -183,105 +186,54 @@ export class ReleaseVisits {
     return watch;
   }
 
-  /**
-   * Visits an address that has not responded before. A new site fails until its database has been initialized or its
-   * upstream listens, which is not a fault of the site. Returns undefined if the watch is stopped.
-   */
-  async #repeatWhileStarting(
-    release: Release,
-    address: Address,
-    watch: Watch,
-  ): Promise<AddressResult | undefined> {
+  /** Visits an address until it has a result. Returns undefined if the watch is stopped. */
+  async #repeat(release: Release, address: Address, watch: Watch) {
     const { store, clock, traffic } = this.#deps;
     const { signal } = watch.stop;
-    const startMs = clock.monotonicMs();
+    const past = pastOf(release, address);
+    const target = past === 'new' ? address.target : { ...address.target, isHttp: true };
+    let state: VisitState = { address, past, sinceMs: clock.monotonicMs() };
     for (; !signal.aborted; await sleepOrAbort(clock, REPEAT_MS, signal)) {
       // An import can end during the visit, so one more visit follows its end.
-      const starter = starterOf(store, release);
-      const service = store.get('service', address.service.id);
-      if (service === undefined || replicasOf(service.spec) === 0)
-        return unchecked(address, NO_TASKS, 'none');
-      const visit = await traffic.visit(service, address.target, signal);
-      if (visit === undefined && hasBackend(store, service, address))
-        return unchecked(address, NO_PROBE, 'warning');
-      const waitedMs = clock.monotonicMs() - startMs;
-      if (!visit?.status) {
-        await sleepOrAbort(clock, EXIT_REPORT_MS, signal);
-        // A further crash stops the watch, and the rules for crash loops then decide.
-        if (waitedMs < BROKEN_MS && hasCrashed(store, release, service)) continue;
-        // A server that hangs in its start can crash after the monitor period.
-        if (waitedMs < BROKEN_MS && isNewlySilent(store, release, address)) {
-          if (visit) announceWait(watch, silenceNotice(service, visit), waitedMs);
-          continue;
-        }
-      }
-      if (visit === undefined) return failed(address, 'no task is ready', 'warning');
-      if (starter === undefined) return visitResult(address, visit);
-      const { name, isImporting } = starter;
-      const isExplained = isImporting ? visit.status >= 500 : GATEWAY_STATUSES.has(visit.status);
-      if (!isExplained || waitedMs >= (isImporting ? MAX_IMPORT_MS : BROKEN_MS))
-        return visitResult(address, visit);
-      const notice = `${name} has not opened a port yet or listens only on localhost, so the release waits for the sites that may need it`;
-      announceWait(watch, notice, waitedMs);
-    }
-    return undefined;
-  }
-
-  /** Visits an address that has responded before, or its replacement. Returns undefined if the watch is stopped. */
-  async #repeatWhileBroken(
-    release: Release,
-    address: Address,
-    watch: Watch,
-  ): Promise<AddressResult | undefined> {
-    const { store, clock, traffic } = this.#deps;
-    const { signal } = watch.stop;
-    const { target } = address;
-    const name = address.service.spec?.name ?? '';
-    const hasWorked = release.workingAddresses.includes(target.key);
-    const past = release.respondingAddresses.includes(target.key)
-      ? 'responded'
-      : 'replaces an address that responded';
-    const regression = `${hasWorked ? 'worked' : past} before this release, and has failed for ${BROKEN_MS / 1000} s`;
-    let visitedAtMs = clock.monotonicMs();
-    let brokenSinceMs: number | undefined;
-    let notice: string | undefined;
-    for (; !signal.aborted; await sleepOrAbort(clock, REPEAT_MS, signal)) {
+      const starter = past === 'new' ? starterOf(store, release) : undefined;
       const service = store.get('service', address.service.id);
       if (service === undefined || replicasOf(service.spec) === 0)
         return unchecked(address, NO_TASKS, 'none');
       const sentAtMs = clock.monotonicMs();
-      const visit = await traffic.visit(service, { ...target, isHttp: true }, signal);
+      const visit = await traffic.visit(service, target, signal);
       const nowMs = clock.monotonicMs();
-      if (visit === undefined) {
-        if (nowMs - visitedAtMs < BROKEN_MS) continue;
-        if (!hasBackend(store, service, address))
-          return failed(address, `${regression}: no task is ready`, 'failure');
-        watch.warnings.push(
-          `${name} worked before this release, and could not be visited afterwards: run "shoal service explain ${name}"`,
-        );
-        return unchecked(address, NO_PROBE, 'warning');
-      }
-      // The proxy returns 503 for a task on a failed node. Its replacement is visited again, so the release must not pass yet.
-      const isInDoubt = visit.status === UNAVAILABLE && brokenSinceMs !== undefined;
-      if (isInDoubt && nowMs - visitedAtMs < BROKEN_MS) continue;
-      const isSilent = visit.status === 0;
-      if (!isSilent && !(hasWorked && isBroken(visit))) return visitResult(address, visit);
-      visitedAtMs = nowMs;
-      brokenSinceMs ??= isSilent ? sentAtMs : nowMs;
-      if (nowMs - brokenSinceMs >= BROKEN_MS) {
-        const remedy =
-          isSilent && target.port
-            ? `. If the port no longer serves HTTP, set ${PORT_PROBE_LABEL}=false in "deploy.labels"`
-            : '';
-        return failed(address, `${regression}: ${visit.error}${remedy}`, 'failure', visit);
-      }
-      if (notice === undefined && nowMs - brokenSinceMs >= NOTICE_MS) {
-        notice = `${name}: ${visit.address} ${isSilent ? 'does not respond' : `returns status ${visit.status}`}, so the release waits up to ${BROKEN_MS / 1000} s for it to work again`;
-        watch.warnings.push(notice);
-      }
+      const seen = {
+        visit,
+        sentAtMs,
+        nowMs,
+        starter,
+        hasBackend: hasBackend(store, service, address),
+      };
+      const mayHaveExited = past === 'new' && !visit?.status;
+      if (mayHaveExited) await sleepOrAbort(clock, EXIT_REPORT_MS, signal);
+      const next = step(state, {
+        ...seen,
+        hasCrashed: mayHaveExited && hasCrashed(store, release, service),
+        isNewlySilent: mayHaveExited && isNewlySilent(store, release, address),
+      });
+      if (next.warning && !watch.warnings.includes(next.warning)) watch.warnings.push(next.warning);
+      if (next.result !== undefined) return next.result;
+      state = next.state;
     }
     return undefined;
   }
+}
+
+function pastOf(baseline: Baseline, { service, target }: Address): Past {
+  const responding = baseline.respondingAddresses;
+  if (baseline.workingAddresses.includes(target.key)) return 'worked';
+  if (target.route?.internal && responding.includes(portKey(service, target.route.port)))
+    return 'called';
+  if (responding.includes(target.key)) return 'responded';
+  // A service that has moved to another port must respond there. A further port can have another protocol.
+  const hasMoved =
+    target.port && responding.includes(serviceKey(service)) && targetsOf(service).length === 1;
+  return hasMoved ? 'moved' : 'new';
 }
 
 /** The key in a baseline for any address of a service. */
@@ -289,13 +241,24 @@ function serviceKey({ spec }: Service): string {
   return `service ${spec?.name}`;
 }
 
-/** Adds the notice of a wait once that has lasted for a few seconds. */
-function announceWait({ warnings }: Watch, notice: string, waitedMs: number): void {
-  if (waitedMs >= NOTICE_MS && !warnings.includes(notice)) warnings.push(notice);
+/** The key in a baseline for a port that was in use before it got an internal route. */
+function portKey({ spec }: Service, port: number): string {
+  return `port ${spec?.name}:${port}`;
 }
 
-function silenceNotice({ spec }: Service, { address }: Visit): string {
-  return `${spec?.name}: ${address} does not respond, so the release watches its tasks for up to ${BROKEN_MS / 1000} s. If the port does not serve HTTP, set ${PORT_PROBE_LABEL}=false in "deploy.labels"`;
+/** Returns the keys of the open ports whose calls a release gives to an internal route. */
+function takenPorts(view: ReadView, { services }: Release): string[] {
+  const portsOf = (spec: ServiceSpec | undefined) =>
+    routePorts(routesOfSpec(spec).filter(isInternal));
+  return services.flatMap(({ action, serviceId, specId }) => {
+    const service = action === 'update' ? view.get('service', serviceId) : undefined;
+    if (service === undefined) return [];
+    const isOpen = (port: number) =>
+      replicaTasks(view, serviceId).some((task) => serves(task) && hasListenedOn(task, port));
+    return portsOf(specOf(view, specId))
+      .filter((port) => !portsOf(service.spec).includes(port) && isOpen(port))
+      .map((port) => portKey(service, port));
+  });
 }
 
 /**
@@ -314,18 +277,12 @@ function isNewlySilent(view: ReadView, release: Release, { service, target }: Ad
       one.result === 'unchecked' &&
       one.visit !== undefined,
   );
-  const isStarting = ({ desiredState, status }: Task) =>
-    isWanted(desiredState) && status?.state === TaskState.RUNNING && !status.silent;
+  const isStarting = (task: Task) => !['down', 'silent'].includes(servingOf(task));
   return !wasSilent && replicaTasks(view, service.id).some(isStarting);
 }
 
 function isEmpty({ workingAddresses, respondingAddresses }: Baseline): boolean {
   return workingAddresses.length + respondingAddresses.length === 0;
-}
-
-/** Reports whether a response is a server error or a redirect loop. */
-function isBroken({ status, error }: Visit): boolean {
-  return status >= 500 ? status !== UNAVAILABLE : status < 400 && error !== undefined;
 }
 
 function hasUnallocatedPort(view: ReadView, { services }: Release): boolean {
@@ -369,6 +326,6 @@ function starterOf(view: ReadView, { services }: Release): Starter | undefined {
 }
 
 /** Reports whether a task runs without a port. That includes an unready one, for which an update of silent tasks does not wait. */
-export function lacksPort({ status }: Task): boolean {
-  return status?.state === TaskState.RUNNING && (status.silent === true || !status.healthy);
+export function lacksPort(task: Task): boolean {
+  return ['starting', 'silent'].includes(servingOf(task));
 }

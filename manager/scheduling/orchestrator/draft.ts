@@ -17,6 +17,7 @@ import { claimExemption, type StopApproval } from '../../safety/stop.ts';
 import { taskDesiredStateAction } from '../../store/desired-state.ts';
 import { createAction, removeAction, taskStatusAction, updateAction } from '../../store/tables.ts';
 import { Predecessors } from './predecessor.ts';
+import { Trials } from './trials.ts';
 
 /** A task as it will be once the writes of the current reconciliation are applied. */
 export type Entry = {
@@ -93,6 +94,7 @@ export class ServiceDraft {
   readonly #storedService: Service | undefined;
   readonly #cluster: Stores;
   #predecessors: Predecessors | undefined;
+  #trials: Trials | undefined;
   readonly slots = new Map<string, Slot>();
   /** The tasks of `pre_start` steps, which belong to no slot. */
   readonly steps = new Slot('', 0, '');
@@ -149,8 +151,9 @@ export class ServiceDraft {
 
   create(slot: Slot, given: Task): void {
     this.#predecessors ??= new Predecessors(this.#cluster.view);
+    this.#trials ??= new Trials(this.#cluster.view);
     const task = this.#predecessors.assign(
-      given,
+      this.#trials.assign(given),
       slot.entries.map((entry) => entry.task),
     );
     slot.entries.unshift({ task, stored: undefined, removed: false });
@@ -280,6 +283,7 @@ function changesOf({ task, stored, removed }: Entry): StoreAction[] {
     task.stopReason !== stored.stopReason ||
     task.serviceLabels !== stored.serviceLabels ||
     task.ports !== stored.ports ||
+    task.awaitedPorts !== stored.awaitedPorts ||
     task.restartsInPlace !== stored.restartsInPlace ||
     task.wasGivenUp !== stored.wasGivenUp ||
     task.isGapExpired !== stored.isGapExpired ||

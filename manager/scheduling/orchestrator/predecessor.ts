@@ -24,8 +24,10 @@ export class Predecessors {
     if (runsToCompletion(task)) return task;
     // A service that joins the task's network may be the one that listens, and it follows only later.
     if (this.#view.countByKey('service', 'networkOf', task.serviceName) > 0) return task;
-    const predecessor = this.#listenersOf(task, earlier);
-    return predecessor?.ports.length ? { ...task, predecessor } : task;
+    const { ports = [], unresponsive, errorStatus } = this.#listenersOf(task, earlier) ?? {};
+    // A task that returns errors has responded.
+    const predecessor = { ports, unresponsive: unresponsive === true && errorStatus === undefined };
+    return ports.length > 0 ? { ...task, predecessor } : task;
   }
 
   #listenersOf(task: Task, earlier: readonly Task[]): Listeners | undefined {

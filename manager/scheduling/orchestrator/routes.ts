@@ -4,17 +4,23 @@ import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isUnresponsive } from '../../../shared/model/service/readiness.ts';
 import { closedPortsOf } from '../../model/routes/route-readiness.ts';
-import { hasOtherTargets, withRouteLabels } from '../../model/routes/route-targets.ts';
+import {
+  hasOtherTargets,
+  movedRoutePorts,
+  withRouteLabels,
+} from '../../model/routes/route-targets.ts';
+import { keepsTarget } from '../../model/services/port-targets.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
 
 /**
- * Records a change of the routes' ports or protocols in the tasks that it does not replace. During a later update, the
- * proxies reach those tasks as their labels specify.
+ * Records a change of the routes' ports or protocols in the tasks that it does not replace. The proxies reach each
+ * task as its labels specify, so a task keeps its labels until it listens on the new ports.
  */
 export function recordRouteTargets(draft: ServiceDraft, service: Service): void {
-  const routes = routesOfSpec(service.spec);
-  if (routes.length === 0) return;
+  const { spec } = service;
+  const routes = routesOfSpec(spec);
+  if (spec === undefined || routes.length === 0) return;
   const ports = routePorts(routes);
   for (const slot of draft.slots.values()) {
     for (const entry of slot.wanted) {
@@ -30,7 +36,8 @@ export function recordRouteTargets(draft: ServiceDraft, service: Service): void 
         !sameValue(routesOfTask(task), routes);
       if (!(hasRemovedRoute || hasOtherProbe || hasOtherTargets(task, service))) continue;
       if (!isUpToDate(task, service)) continue;
-      const serviceLabels = withRouteLabels(task.serviceLabels, service.spec?.labels ?? {});
+      if (movedRoutePorts(task, spec).some(([from, to]) => keepsTarget(task, from, to))) continue;
+      const serviceLabels = withRouteLabels(task.serviceLabels, spec.labels);
       entry.task = { ...task, serviceLabels };
     }
   }

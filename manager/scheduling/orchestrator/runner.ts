@@ -12,7 +12,7 @@ import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import { hasListenedOn, isUnresponsive } from '../../../shared/model/service/readiness.ts';
 import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
@@ -268,6 +268,7 @@ export class Orchestrator implements LoopBody {
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy) ||
       object.status?.hasFiles !== previous.status?.hasFiles ||
       isUnresponsive(object) !== isUnresponsive(previous) ||
+      object.awaitedPorts?.ports.some((port) => hasListenedOn(object, port)) ||
       (isPreStart(object) && runsServer(taskReason(object.status))) ||
       closedPortsOf(object).length !== closedPortsOf(previous).length ||
       // The node can fail or be drained while the scheduler's assignment is being committed.

@@ -55,6 +55,7 @@ export function steadyStateOf(
 export function isIndependent(service: Service, slot: Slot, context: ServiceContext): boolean {
   const { wanted } = slot;
   if (wanted.length > 1 || wanted.some(({ task }) => context.leaving(task))) return false;
+  if (wanted.some(({ task }) => task.awaitedPorts)) return false;
   return isPaused(service) || !isDirtySlot(slot, context) || !isOccupied(slot);
 }
 

@@ -1,25 +1,30 @@
-import type { PortConfig, Service } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
+import { awaitedPortsOf, haveSameTargets, portsFor } from '../../model/services/port-targets.ts';
 import { isUpToDate, taskPortsKey } from '../../model/services/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
 
 /**
- * Records a change of the ingress ports' targets in the tasks, which it does not replace. The agents then check that
- * the tasks listen on the new targets.
+ * Records a change of the ingress ports in the tasks, which it does not replace. A task keeps an old target until it
+ * listens on the new one, and its agent watches `Task.awaited_ports` meanwhile.
  */
 export function recordTargetPorts(draft: ServiceDraft, service: Service): void {
-  const ports = service.spec?.endpoint?.ports ?? [];
-  if (ports.every(({ publishMode }) => publishMode === 'host')) return;
-  for (const slot of draft.slots.values()) {
-    for (const entry of slot.wanted) {
-      const { task } = entry;
-      if (haveSameTargets(task.ports, ports) || !isUpToDate(task, service)) continue;
-      if (taskPortsKey(task.ports) === taskPortsKey(ports)) entry.task = { ...task, ports };
-    }
-  }
+  for (const slot of draft.slots.values())
+    for (const entry of slot.wanted)
+      entry.task = withAwaitedPorts(withPorts(entry.task, service), service);
 }
 
-function haveSameTargets(a: readonly PortConfig[], b: readonly PortConfig[]): boolean {
-  const isSame = ({ targetPort, protocol }: PortConfig, index: number) =>
-    targetPort === b[index]?.targetPort && (protocol || 'tcp') === (b[index].protocol || 'tcp');
-  return a.length === b.length && a.every(isSame);
+function withPorts(task: Task, service: Service): Task {
+  const wanted = service.spec?.endpoint?.ports ?? [];
+  if (haveSameTargets(task.ports, wanted) || !isUpToDate(task, service)) return task;
+  if (wanted.every(({ publishMode }) => publishMode === 'host')) return task;
+  if (taskPortsKey(task.ports) !== taskPortsKey(wanted)) return task;
+  const ports = portsFor(task, service);
+  return haveSameTargets(task.ports, ports) ? task : { ...task, ports };
+}
+
+function withAwaitedPorts(task: Task, service: Service): Task {
+  const ports = awaitedPortsOf(task, service);
+  const awaitedPorts = ports.length > 0 && isUpToDate(task, service) ? { ports } : undefined;
+  return sameValue(awaitedPorts, task.awaitedPorts) ? task : { ...task, awaitedPorts };
 }

@@ -13,6 +13,11 @@ export const PORT_TIMEOUT_MS = 2_000;
 /** The time between the probes of an address that fails. */
 export const PROBE_INTERVAL_MS = 10_000;
 
+/** Sites use this status for maintenance and during their start, so it fails no release. */
+export const MAINTENANCE_STATUS = 503;
+/** A proxy returns these statuses while its upstream does not listen. */
+export const GATEWAY_STATUSES: ReadonlySet<number> = new Set([502, 504]);
+
 export const PROBE_USER_AGENT = 'Shoal-Probe';
 
 export type Probe = {

@@ -1,5 +1,5 @@
 // Derives from a task's status whether the task serves. The orchestrator, the nodes and the releases all use this state.
-import { type Task, TaskState } from '../../gen/shoal/v1/objects.ts';
+import { type Task, TaskState, type Trial } from '../../gen/shoal/v1/objects.ts';
 import { routePorts } from '../http/routes.ts';
 import { routesOfTask } from '../http/service-routes.ts';
 import { isPreStart } from './pre-start.ts';
@@ -58,6 +58,31 @@ export function listensOnNoRoute(task: Task): boolean {
 /** Reports whether a task has listened on a TCP port. */
 export function hasListened({ status }: Task): boolean {
   return (status?.listeners?.ports.length ?? 0) > 0;
+}
+
+export function hasListenedOn({ status }: Task, port: number): boolean {
+  return status?.listeners?.ports.includes(port) === true;
+}
+
+/** Reports whether a required port of a task is closed, while the task listens on another port or only on localhost. */
+export function listensElsewhere({ status }: Task): boolean {
+  return (status?.closedPorts ?? status?.closedTargets)?.listensElsewhere === true;
+}
+
+/** Reports whether a task serves, or did so before it stopped. */
+export function hasServed(task: Task): boolean {
+  const { status } = task;
+  // The status of a task that has exited lacks the time at which it became ready.
+  const wasReady = status?.healthy || status?.readyAtMs !== undefined || hasListened(task);
+  return wasReady && !isUnresponsive(task) && !listensOnNoRoute(task);
+}
+
+/** Returns the trial that a task sets for the next version. */
+export function achievementsOf(task: Task): Trial {
+  return {
+    workingPorts: task.status?.listeners?.working?.ports ?? [],
+    hasOpenTarget: task.ports.some(({ targetPort }) => hasListenedOn(task, targetPort)),
+  };
 }
 
 /** Reports whether a task is expected to respond, and has not done so yet. */

@@ -131,8 +131,8 @@ export const MISTAKES: readonly Mistake[] = [
     earlier: { ...listening('3000'), 'x-http': { host: 'typo.example.test', port: 3000 } },
     service: { ...listening('3000'), 'x-http': { host: 'typo.example.test', port: 300 } },
     code: 1,
-    cause: /would move from port 3000 to port 300, where the running tasks do not respond/,
-    fix: /correct the port, .*\nNothing was changed/,
+    cause: /an address is to move to port 300, but the container listens on port 3000/,
+    fix: /correct the port, or change the application/,
   },
   {
     title: 'a routed server that listens on 127.0.0.1',

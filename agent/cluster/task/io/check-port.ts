@@ -1,7 +1,7 @@
 import { Socket } from 'node:net';
 import { PROBE_USER_AGENT } from '../../../../shared/model/http/probe.ts';
 import { openSockets } from '../../../network/kernel/io/namespace-sockets.ts';
-import type { CheckResult, PortCheck } from '../readiness.ts';
+import { type CheckResult, type PortCheck, parseHead } from '../port-check.ts';
 
 type Request = NonNullable<PortCheck['request']>;
 
@@ -10,7 +10,7 @@ const LINGER_MS = 1_000;
 
 /**
  * Connects to a port from inside the network namespace of the process `pid`, so that no proxy counts the request.
- * Resolves at the first byte of the response, which is not parsed, because HAProxy accepts more than Node does.
+ * Resolves once the head of the response has arrived.
  */
 export async function checkPort(
   pid: number,
@@ -25,15 +25,24 @@ export async function checkPort(
   socket.on('error', fail).on('close', () => resolve('closed'));
   if (request?.protocol === 'h2c') await sendHttp2(socket, request, resolve);
   else {
-    socket.on('data', () => resolve('responded')).on('end', () => resolve('closed'));
+    let text = '';
+    let head: CheckResult | undefined;
+    const read = (data: string, isComplete: boolean) => {
+      if (head !== undefined) return;
+      text += data;
+      head = parseHead(text, isComplete);
+      if (head !== undefined) resolve(head);
+    };
+    socket.setEncoding('latin1');
+    socket.on('data', (data: string) => read(data, false)).on('end', () => read('', true));
     if (request !== undefined) socket.write(http1Request(request));
     // A write completes once the connection is established. An earlier shutdown would abort the handshake.
     else socket.write('', () => socket.end());
   }
   const result = await promise;
   signal.removeEventListener('abort', fail);
-  if (result === 'responded') setTimeout(() => socket.destroy(), LINGER_MS).unref();
-  else socket.destroy();
+  if (result === 'closed' || result === 'failed') socket.destroy();
+  else setTimeout(() => socket.destroy(), LINGER_MS).unref();
   return result;
 }
 
@@ -69,7 +78,7 @@ async function sendHttp2(socket: Socket, request: Request, done: (result: CheckR
       .connect('http://task', { createConnection: () => socket })
       .on('error', fail)
       .request({ ...headers, ':authority': host, ':path': request.path })
-      .on('response', () => done('responded'))
+      .on('response', ({ ':status': status = 0, location = '' }) => done({ status, location }))
       .on('error', fail)
       .on('close', () => done('closed'))
       .resume();

@@ -1,10 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { expectedPorts } from '../../../../agent/cluster/task/listening.ts';
-import {
-  type CheckResult,
-  type PortCheck,
-  Readiness,
-} from '../../../../agent/cluster/task/readiness.ts';
+import type { CheckResult, PortCheck } from '../../../../agent/cluster/task/port-check.ts';
+import { Readiness } from '../../../../agent/cluster/task/readiness.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { reasonText } from '../../../../shared/reasons/text.ts';
 import { ManualClock, settle } from '../../../support/manual-clock.ts';
@@ -57,6 +54,7 @@ function start(
     hasOtherBackend: () => hasOtherBackend,
     hasUnreadInput: async () => accepts === false,
     onWait: (wait) => seen.waits.push(typeof wait === 'string' ? wait : reasonText(wait)),
+    onResponse: () => undefined,
     onChange: () => {
       seen.changes += 1;
     },

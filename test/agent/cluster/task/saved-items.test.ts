@@ -86,7 +86,8 @@ test("a local task's closed ports decide whether it serves its routes", (t) => {
   const set = afterReboot(routes('a', false, [common]));
   const listed = (ports: number[]) => {
     const fields = { state: TaskState.RUNNING, healthy: true, closedPorts: { ports } };
-    const task = wanted({ serviceId: 'a' });
+    const serviceLabels = { 'shoal.http.host': 'a.test', 'shoal.http.port': '80' };
+    const task = wanted({ serviceId: 'a', serviceLabels });
     set.apply(message(5, changesForStatus(set, task, TaskStatus.fromPartial(fields))));
     return routesIn(set).notListening?.taskIds;
   };

@@ -41,6 +41,7 @@ const taskArbitrary = fc.record({
   desired: fc.constantFrom(TaskState.RUNNING, TaskState.SHUTDOWN, TaskState.REMOVE),
   healthy: fc.boolean(),
   hostname: fc.constantFrom('', '', 'box'),
+  targetPort: fc.constantFrom(80, 80, 81),
   networks: fc.subarray(NETWORKS),
   secrets: fc.subarray(['x', 'y']),
   configs: fc.subarray(['p', 'q']),
@@ -112,6 +113,7 @@ function actionOf(store: Store, step: Step) {
         serviceName: want.serviceId,
         desiredState,
         status: { state, healthy: want.healthy, container: { hostname: want.hostname } },
+        ports: [{ targetPort: want.targetPort, publishedPort: 8080 }],
         networks: want.networks.map((networkId) => ({
           networkId,
           addresses: [`10.0.0.${want.id.slice(1)}/24`],

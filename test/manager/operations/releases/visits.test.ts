@@ -1,9 +1,9 @@
 // Tests the visits of releases, with the real runner on fake hosts. A site responds with the status in its image's tag.
 import anyTest, { type TestFn } from 'ava';
 import { lacksPort } from '../../../../manager/operations/releases/visits.ts';
-import { updateAction } from '../../../../manager/store/tables.ts';
-import { Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Task, TaskState, type TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
+import { report } from './report.ts';
 
 const test = anyTest as TestFn<StackFixture>;
 test.beforeEach(async (t) => {
@@ -17,19 +17,19 @@ const site = (status: number, labels = {}) =>
   spec('web', `web:${status}`, { labels: { 'shoal.http.host': 'shop.test', ...labels } });
 const ended = (world: StackFixture) => world.untilEnded(LIMIT_MS);
 
-test('an atomic release that breaks a site is undone after 30 s, also by a new leader', async (t) => {
+test('an atomic release that breaks a site is undone after 10 s, also by a new leader', async (t) => {
   const world = t.context;
   await world.deploy([site(200)]);
   await world.submit([site(500)], { atomic: true });
-  await world.cluster.run(20_000);
+  await world.cluster.run(8_000);
   world.cluster.changeLeader();
-  await world.cluster.run(20_000);
+  await world.cluster.run(8_000);
   t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy deploying']);
   await ended(world);
   t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy failed', '3 undo deployed']);
   t.is(
     world.history()[1]?.message,
-    'shop_web: shop.test worked before this release, and has failed for 30 s: GET / gets status 500',
+    'shop_web: shop.test worked before this release, and has failed for 10 s: GET / gets status 500',
   );
   t.is(world.history()[1]?.warnings.length, 1);
   t.deepEqual(world.images(), { web: 'web:200' });
@@ -62,7 +62,7 @@ test('a release fails if a site returns an error and then hangs', async (t) => {
   const world = t.context;
   await world.deploy([site(200)]);
   await world.submit([site(500)]);
-  await world.cluster.run(10_000);
+  await world.cluster.run(5_000);
   world.cluster.outside.responseMs = 60_000;
   t.regex((await ended(world)).message, /has failed for 30 s: GET \/ gets no response/);
 });
@@ -75,7 +75,7 @@ for (const [last, state] of [
     const world = t.context;
     await world.deploy([site(200)]);
     await world.submit([site(500)]);
-    await world.cluster.run(10_000);
+    await world.cluster.run(5_000);
     world.cluster.outside.statusOf = () => 503;
     await world.cluster.run(20_000);
     t.is(world.history()[0]?.state, 'deploying');
@@ -218,17 +218,7 @@ test('other statuses, and sites that did not work or have no probes, do not dela
 async function startBesideStarter(world: StackFixture, status: number, state: Partial<TaskStatus>) {
   await world.submit([site(status), spec('db', 'db', { update: { monitorNs: 2e9 } })]);
   await world.cluster.run(1_000);
-  const setState = (fields: Partial<TaskStatus>) => {
-    const tasks = [...world.store.all('task')].filter((one) => one.serviceName === 'shop_db');
-    const changed = tasks.map((task) => ({
-      ...task,
-      status: TaskStatus.fromPartial({ ...task.status, ...fields }),
-    }));
-    world.cluster.commit(
-      'test',
-      changed.map((task) => updateAction('task', task)),
-    );
-  };
+  const setState = (fields: Partial<TaskStatus>) => report(world, 'db', fields);
   setState(state);
   return setState;
 }
@@ -256,7 +246,12 @@ test('a first release waits for at most 30 s for an upstream that does not liste
 
 test('a task lacks its port until it is ready, and if it became ready by a timeout', (t) => {
   const lacks = (fields: Partial<TaskStatus>) =>
-    lacksPort(Task.fromPartial({ status: { state: TaskState.RUNNING, ...fields } }));
+    lacksPort(
+      Task.fromPartial({
+        desiredState: TaskState.RUNNING,
+        status: { state: TaskState.RUNNING, ...fields },
+      }),
+    );
   t.true(lacks({ healthy: false }));
   t.true(lacks({ healthy: true, silent: true }));
   t.false(lacks({ healthy: true }));
@@ -270,4 +265,28 @@ for (const [status, state] of [
   test(`a starting service does not delay a first release whose site returns ${status}`, async (t) => {
     await startBesideStarter(t.context, status, state);
     t.like(await t.context.untilEnded(4_000), { state: 'deployed', warnings: [] });
+  });
+
+const INTERNAL = { 'shoal.http.internal': 'true', 'shoal.http.port': '7000' };
+
+for (const [title, ports, status, state] of [
+  ['fails if its port was open and serves no HTTP', [7000], 502, 'failed'],
+  ['fails if its port was open and is silent', [7000], 0, 'failed'],
+  ['succeeds if its port responds', [7000], 404, 'deployed'],
+  ['only warns if its port was not open', [], 502, 'deployed'],
+] as const)
+  test(`a new internal route ${title}`, async (t) => {
+    const world = t.context;
+    await world.client.create('network', { name: 'shop_default' });
+    const task = { networks: [{ target: 'shop_default' }] };
+    await world.deploy([spec('api', `api:${status}`, { task })]);
+    report(world, 'api', { listeners: { ports: [...ports], unresponsive: false } });
+    const routed = (version: number) =>
+      spec('api', `api${version}:${status}`, { task, labels: INTERNAL });
+    await world.submit([routed(1)]);
+    const first = await ended(world);
+    t.is(first.state, state);
+    t.regex(first.message, state === 'failed' ? /:7000 takes over a port that was in use/ : /^$/);
+    await world.submit([routed(2)]);
+    t.is((await ended(world)).state, state, 'the second attempt');
   });

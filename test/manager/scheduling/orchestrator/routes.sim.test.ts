@@ -35,10 +35,10 @@ test('each task keeps the port that it had before the update that replaces it', 
   const taskIds = () => cluster.serving(id).map((task) => task.id);
   const before = taskIds();
   await cluster.update(id, (spec) => ({ ...spec, ...specOf('web:1', { port: '81' }) }));
-  t.deepEqual(previousTargetsOf(cluster.service(id), cluster.serving(id)), []);
   await cluster.until(() =>
     cluster.serving(id).every((task) => routesOfTask(task)[0]?.port === 81),
   );
+  t.deepEqual(previousTargetsOf(cluster.service(id), cluster.serving(id)), []);
   t.deepEqual(taskIds(), before);
 
   const seen = new Set<string>();

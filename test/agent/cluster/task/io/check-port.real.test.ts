@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
 import { checkPort } from '../../../../../agent/cluster/task/io/check-port.ts';
-import type { PortCheck } from '../../../../../agent/cluster/task/readiness.ts';
+import type { PortCheck } from '../../../../../agent/cluster/task/port-check.ts';
 import { suspend } from '../../../../support/suspend.ts';
 
 const REQUEST = { protocol: 'http', host: 'shop.test', path: '/up', headers: [] };
@@ -35,23 +35,27 @@ test('an empty connection has no data, and ends only when the process has handle
   t.regex(await bytes, /^0(\n0)?$/);
   t.is(await check({ port: 81 }), 'failed');
   t.is(await check({ port: 81, request: REQUEST }), 'failed');
-  t.not(await check({ port: 81, request: { ...REQUEST, protocol: 'h2c' } }), 'responded');
+  t.regex(
+    String(await check({ port: 81, request: { ...REQUEST, protocol: 'h2c' } })),
+    /^(closed|failed)$/,
+  );
 });
 
 for (const [protocol, module] of [
   ['http', 'http'],
   ['h2c', 'http2'],
 ] as const) {
-  test(`a probe with ${protocol} accepts any status`, async (t) => {
+  test(`a probe with ${protocol} returns the status and the location`, async (t) => {
     const { line, check } = await serve(
       t,
       `${module}.createServer(({ url, headers: h }, response) => {
         console.log(h.host ?? h[':authority'], url, h['user-agent']);
-        response.writeHead(503).end();
+        response.writeHead(503, { Location: '/later' }).end();
       })`,
     );
     const logged = line();
-    t.is(await check({ request: { ...REQUEST, protocol } }), 'responded');
+    const head = { status: 503, location: '/later' };
+    t.deepEqual(await check({ request: { ...REQUEST, protocol } }), head);
     t.is(await logged, 'shop.test /up Shoal-Probe');
   });
 }

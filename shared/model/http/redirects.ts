@@ -1,5 +1,5 @@
 // Follows the redirects of a site as a browser would, without ever leaving the site.
-import type { ProbeResponse } from '../../../shared/model/http/probe.ts';
+import type { ProbeResponse } from './probe.ts';
 
 export type Site = Readonly<{
   /** The URL of the first request, as a visitor would enter it. */
