@@ -221,3 +221,30 @@ volumes:
   const { stdout } = await cluster.execIn(second, 'psql -h 127.0.0.1 -At -c', 'table imported');
   t.is(stdout.trim(), 'complete');
 });
+
+test.serial('a new target and a version that returns status 500 fail no request', async (t) => {
+  const file = join(directory, 'site.yaml');
+  const apply = async (port: number, status: number, ...flags: string[]) => {
+    const page = String.raw`printf '#!/bin/sh\necho Status: ${status}\necho\necho page\n' >/www/cgi-bin/index.cgi`;
+    const script = `mkdir -p /www/cgi-bin; ${page}; chmod +x /www/cgi-bin/*; sleep 1; exec httpd -f -p ${port} -h /www`;
+    const web = {
+      image: 'shoal-databases:1',
+      command: ['sh', '-c', script],
+      ports: [`8081:${port}`],
+      stop_grace_period: '1s',
+      deploy: { update_config: { monitor: '1s' } },
+    };
+    await writeFile(file, JSON.stringify({ services: { web } }));
+    return cluster.shoal(manager, 'stack', 'deploy', ...flags, '-c', file, 'site');
+  };
+  await apply(3000, 200);
+  for (const { address } of survivors)
+    await until('the published port', () => cluster.fetchFrom(manager, `http://${address}:8081/`));
+  const stopLoad = await askHosts(cluster, manager, survivors, '8081/');
+  await apply(4000, 200);
+  await t.throwsAsync(apply(4000, 500, '--timeout', '10s'), {
+    code: 1,
+    message: /returns status 500 for GET \/ on port 4000/,
+  });
+  t.deepEqual((await stopLoad()).failed, []);
+});

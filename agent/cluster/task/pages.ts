@@ -1,10 +1,17 @@
 // Decides which pages of a task its node requests.
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
-import { hostOf, type Probe, portProbeOf, probePathOf } from '../../../shared/model/http/probe.ts';
+import {
+  hostOf,
+  isUnprobedHttp2,
+  type Probe,
+  portProbeOf,
+  probePathOf,
+} from '../../../shared/model/http/probe.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isWebPort } from '../../../shared/model/http/web-ports.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { HANDSHAKE_PATH } from './port-check.ts';
 
 export type Page = Readonly<{
   request: Omit<Probe, 'address' | 'port'>;
@@ -21,9 +28,10 @@ const FORWARDED = { name: 'x-forwarded-proto', value: 'https' };
  */
 export function pageOf(task: Task, port: number): Page | undefined {
   const routes = routesOfTask(task).filter((route) => route.port === port);
-  for (const route of routes) {
-    const path = probePathOf(route);
-    if (path === undefined) continue;
+  const probed = routes.find((route) => probePathOf(route) !== undefined);
+  const route = probed ?? routes.find(isUnprobedHttp2);
+  if (route !== undefined) {
+    const path = probePathOf(route) ?? HANDSHAKE_PATH;
     const { protocol, requestHeaders, internal, stripPrefix } = route;
     const host = hostOf(route);
     const headers = internal ? requestHeaders : [FORWARDED, ...requestHeaders];

@@ -13,6 +13,9 @@ export type PortCheck = Readonly<{
   request?: Omit<Probe, 'address' | 'port'> | undefined;
 }>;
 
+/** With `h2c`, a request for this path is only the HTTP/2 handshake. Its success counts as status 200. */
+export const HANDSHAKE_PATH = '*';
+
 /** `location` is empty if the response has no such header. */
 export type ResponseHead = Readonly<{ status: number; location: string }>;
 
@@ -32,6 +35,14 @@ const MAX_HEAD_LENGTH = 65_536;
 export function addressFor({ networks }: Task, round: number): string {
   const addresses = networks.flatMap(({ addresses }) => addresses.slice(0, 1).map(withoutPrefix));
   return addresses[(round - 1) % addresses.length] ?? LOOPBACK_ADDRESS;
+}
+
+/** Returns what a process has to do in order to pass a check. */
+export function awaitedBy({ port, request }: Omit<PortCheck, 'address'>): string {
+  if (request === undefined) return `handle a connection on port ${port}`;
+  return request.path === HANDSHAKE_PATH
+    ? `accept HTTP/2 without TLS on port ${port}`
+    : `respond to GET ${request.path} on port ${port}`;
 }
 
 /** Runs a check with the time limit of its round. */

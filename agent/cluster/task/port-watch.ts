@@ -81,7 +81,8 @@ export class PortWatch {
 
   async check(): Promise<void> {
     const { readPorts, clock, signal, onChange } = this.#options;
-    if (this.#expected.tcp.length === 0 && this.#finding === undefined) return;
+    const { tcp, udp } = this.#expected;
+    if (tcp.length + udp.length === 0 && this.#finding === undefined) return;
     const [open, loopback] = [await readPorts(), await readPorts('loopback')];
     // The ports of a process that has exited are closed, whether or not it ever listened.
     if (signal.aborted) return;
@@ -163,6 +164,7 @@ export function portFinding(
   loopback: ReadonlySet<string>,
   ranMs: number,
 ): PortFinding | undefined {
+  if (tcp.length === 0) return protocolFinding(udp, reachable, ranMs);
   const open = tcpPorts(reachable);
   const ports = tcp.filter((port) => !reachable.has(`${port}/tcp`));
   if (ports.length === 0) return undefined;
@@ -183,6 +185,19 @@ export function portFinding(
         : silenceText(kind, ports, reachable, loopback);
   const closed = portsText(local.length > 0 ? local : ports);
   return { ...finding, problem: `${uses} ${closed}, but the container ${reason}` };
+}
+
+/** A UDP socket can open on demand, so a closed one is a finding only if the process uses its port for TCP. */
+function protocolFinding(
+  udp: readonly number[],
+  reachable: ReadonlySet<string>,
+  ranMs: number,
+): PortFinding | undefined {
+  const ports = udp.filter((port) => reachable.has(`${port}/tcp`));
+  if (ports.length === 0 || udp.some((port) => reachable.has(`${port}/udp`))) return undefined;
+  const problem = `${WORDING.published.uses} ${portsText(ports)} for UDP, but the container listens there only for TCP: remove "/udp" from the port`;
+  const closed = { ports, listensElsewhere: true };
+  return { kind: 'published', closed, problem: ranMs < OTHER_PORT_MS ? '' : problem };
 }
 
 /** Describes a container that has no reachable TCP port. UDP sockets on other ports than `wanted` can belong to clients. */

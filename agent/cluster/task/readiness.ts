@@ -20,6 +20,7 @@ import {
 import { pageOf } from './pages.ts';
 import {
   addressFor,
+  awaitedBy,
   type CheckPort,
   type CheckResult,
   type PortCheck,
@@ -245,9 +246,7 @@ export class Readiness {
 
   async #passes({ port, request }: Omit<PortCheck, 'address'>, round: number): Promise<boolean> {
     const { task, checkPort, signal } = this.#options;
-    this.#awaited = request
-      ? `respond to GET ${request.path} on port ${port}`
-      : `handle a connection on port ${port}`;
+    this.#awaited = awaitedBy({ port, request });
     const address = addressFor(task(), round);
     // A server closes an empty connection once it has read the end of the input. If the connection fails, Shoal cannot
     // learn more.

@@ -215,8 +215,8 @@ export class TaskProcess {
     const config = (await runtime.get(containerId))?.config;
     const image = config && (await this.#deps.images.get(config.imageId))?.config;
     const readPorts = portReader(pid);
-    if (config?.newDataPaths?.length)
-      this.#watchImport(config, image?.exposedPorts ?? [], readPorts, uptimeMs);
+    const exposed = task().ignoresExposed ? [] : (image?.exposedPorts ?? []);
+    if (config?.newDataPaths?.length) this.#watchImport(config, exposed, readPorts, uptimeMs);
     const portWatch = new PortWatch({
       task,
       readPorts,
@@ -227,7 +227,7 @@ export class TaskProcess {
       onChange,
     });
     this.#portWatch = portWatch;
-    const expected = expectedPorts(task(), image?.exposedPorts ?? []);
+    const expected = expectedPorts(task(), exposed);
     void watchForServer({
       ports: serverPorts(task(), image?.exposedPorts ?? []),
       readPorts,

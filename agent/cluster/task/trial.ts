@@ -17,7 +17,14 @@ import { MAX_STARTUP_MS } from '../../../shared/model/service/readiness.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import type { ReadPorts } from './listening.ts';
 import { type Page, pageOf } from './pages.ts';
-import { addressFor, type CheckPort, type CheckResult, timedCheck } from './port-check.ts';
+import {
+  addressFor,
+  awaitedBy,
+  type CheckPort,
+  type CheckResult,
+  HANDSHAKE_PATH,
+  timedCheck,
+} from './port-check.ts';
 import { tcpPorts } from './port-watch.ts';
 
 type Options = Readonly<{
@@ -147,7 +154,7 @@ export class Trial {
       if (page === undefined || !isRequired(port) || this.#working.has(port)) continue;
       if (!open.includes(port)) return {};
       const { status } = await this.#get(port, page, round);
-      const awaited = `respond to GET ${page.request.path} on port ${port}`;
+      const awaited = awaitedBy({ port, request: page.request });
       if (!works(status)) return status === 0 ? { awaited } : { awaited, status };
       this.#working.add(port);
     }
@@ -186,7 +193,7 @@ export class Trial {
 
   /** Requests a page, and follows its redirects within the site. The status is 0 if there is no HTTP response. */
   async #get(port: number, { request, base }: Page, round: number) {
-    const url = URL.parse(base + request.path);
+    const url = URL.parse(request.path === HANDSHAKE_PATH ? base : base + request.path);
     let isOtherProtocol = false;
     if (url === null) return { status: 0, isOtherProtocol };
     const pathOf = ({ origin, pathname }: URL) =>

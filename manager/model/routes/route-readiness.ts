@@ -8,8 +8,11 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import {
   awaitsResponse,
   closedPortsOf,
+  hasListened,
+  hasListenedOn,
   isUnresponsive,
   listensOnNoRoute,
+  missingPortsOf,
 } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 
@@ -22,16 +25,19 @@ export { closedPortsOf, listensOnNoRoute };
 export function hasOutdatedPorts(task: Task, spec: ServiceSpec | undefined): boolean {
   if (!isRunning(task)) return false;
   const routed = routePorts(routesOfSpec(spec));
-  const targets = (spec?.endpoint?.ports ?? [])
-    .filter(({ protocol }) => (protocol || 'tcp') === 'tcp')
-    .map(({ targetPort }) => targetPort);
+  const { udp = [], tcp = [] } = Object.groupBy(
+    spec?.endpoint?.ports ?? [],
+    (port) => port.protocol || 'tcp',
+  );
+  const targets = (tcp.length > 0 ? tcp : udp).map(({ targetPort }) => targetPort);
   const required = routed.length > 0 ? routed : targets;
-  const { closedPorts, closedTargets, listeners } = task.status ?? {};
-  const closed = closedPorts ?? closedTargets;
-  if (closed !== undefined) return closed.ports.some((port) => !required.includes(port));
-  if (required.length === 0 || !listeners?.ports.length) return false;
-  const isOpen = (port: number) => listeners.ports.includes(port);
-  return !(routed.length > 0 ? routed.every(isOpen) : targets.some(isOpen));
+  const closed = missingPortsOf(task);
+  if (closed.length > 0) return closed.some((port) => !required.includes(port));
+  if (required.length === 0 || !hasListened(task)) return false;
+  const isOpen = (port: number) => hasListenedOn(task, port);
+  if (routed.length > 0) return !routed.every(isOpen);
+  // The status has only TCP ports, so it cannot show that such a port is open for UDP too.
+  return tcp.length > 0 ? !targets.some(isOpen) : targets.some(isOpen);
 }
 
 /** Reports whether the proxies send requests to the task. */
@@ -69,11 +75,8 @@ export function awaitsFirstListener(tasks: readonly Task[]): boolean {
 
 /** Returns the agent's explanation if a running task has not opened the port in time. Without `port`, published ports count too. */
 export function portProblemOf(task: Task, port?: number): string | undefined {
-  const closed = closedPortsOf(task);
   const isClosed =
-    port === undefined
-      ? closed.length > 0 || task.status?.closedTargets !== undefined
-      : closed.includes(port);
+    port === undefined ? missingPortsOf(task).length > 0 : closedPortsOf(task).includes(port);
   return (isClosed && isRunning(task) && task.status?.err) || undefined;
 }
 

@@ -7,9 +7,11 @@ import type {
   Service,
   Visit,
 } from '../../../shared/gen/shoal/v1/objects.ts';
-import { PORT_TIMEOUT_MS } from '../../../shared/model/http/probe.ts';
+import { isUnprobedHttp2, PORT_TIMEOUT_MS } from '../../../shared/model/http/probe.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import {
   authorityOf,
+  routeTarget,
   type Target,
   targetsOf,
   unprobedOf,
@@ -33,8 +35,26 @@ export const addressKey = ({ service, target }: Address): string => `${service.i
 /** Returns the addresses that receive probes. Includes those of unchanged services, because a change of a database can break a site. */
 export function addressesOf(view: ReadView, release: Release): Address[] {
   return servicesIn(view, release).flatMap((service) =>
-    targetsOf(service).map((target) => ({ service, target })),
+    [...targetsOf(service), ...switchedTargets(release, service)].map((target) => ({
+      service,
+      target,
+    })),
   );
+}
+
+/** The key in a baseline for a port whose running tasks have served HTTP/1.1, and now get HTTP/2. */
+export function switchKey({ spec }: Service, port: number): string {
+  return `http2 ${spec?.name}:${port}`;
+}
+
+/** A gRPC server can fail a plain request, but a process that has responded to one also has to do so with HTTP/2. */
+function switchedTargets({ respondingAddresses }: Release, service: Service): Target[] {
+  return routesOfSpec(service.spec).flatMap((route) => {
+    const isSwitched =
+      isUnprobedHttp2(route) && respondingAddresses.includes(switchKey(service, route.port));
+    const target = isSwitched && routeTarget(service, { ...route, protocol: 'http' });
+    return target ? { key: target.key, path: target.path, route } : [];
+  });
 }
 
 /** Returns a result for each route and each published port of a release. */
@@ -47,7 +67,12 @@ export function addressResults(
     (one) => visited.get(addressKey(one)) ?? unchecked(one, 'the release ended first', 'none'),
   );
   const others = servicesIn(view, release).flatMap((service) =>
-    unprobedOf(service).map((target) => unchecked({ service, target }, target.reason, 'none')),
+    unprobedOf(service)
+      .filter(
+        ({ route }) =>
+          !switchedTargets(release, service).some((one) => one.route?.name === route?.name),
+      )
+      .map((target) => unchecked({ service, target }, target.reason, 'none')),
   );
   return [...probed, ...others];
 }

@@ -13,7 +13,7 @@ export type Past =
   | 'responded'
   /** The service responded on the address that this one replaces. */
   | 'moved'
-  /** The address is a new internal route, and takes over the calls to a port on which the service listened. */
+  /** The route takes over a port that was in use, because it is a new internal route or has switched to HTTP/2. */
   | 'called'
   | 'new';
 

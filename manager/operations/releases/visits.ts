@@ -1,18 +1,24 @@
 // Visits a stack's addresses before and after a release.
 
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
+import type { HttpRoute } from '../../../shared/gen/shoal/v1/ingress.ts';
 import type {
   AddressResult,
   PortConfig,
   Release,
   Service,
-  ServiceSpec,
   Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isInternal } from '../../../shared/model/http/internal-routes.ts';
+import { isUnprobedHttp2 } from '../../../shared/model/http/probe.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
-import { hasListenedOn, serves, servingOf } from '../../../shared/model/service/readiness.ts';
+import {
+  achievementsOf,
+  hasListenedOn,
+  serves,
+  servingOf,
+} from '../../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
@@ -22,11 +28,13 @@ import { hasOutdatedPorts } from '../../model/routes/route-readiness.ts';
 import { specOf } from '../../model/services/release-specs.ts';
 import { kindOf, stateOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
+import { replacesTasks } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
 import {
   type Address,
   addressesOf,
   addressKey,
+  switchKey,
   unchecked,
   type Visited,
 } from './address-results.ts';
@@ -162,7 +170,7 @@ export class ReleaseVisits {
     const keysOf = ({ service, target: { key, route } }: Address) => [
       key,
       serviceKey(service),
-      ...(route ? [portKey(service, route.port)] : []),
+      ...(route ? [portKey(service, route.port), switchKey(service, route.port)] : []),
     ];
     const existing = new Set([...addresses.flatMap(keysOf), ...taken]);
     const among = (keys: ReadonlySet<string>) =>
@@ -226,6 +234,7 @@ export class ReleaseVisits {
 
 function pastOf(baseline: Baseline, { service, target }: Address): Past {
   const responding = baseline.respondingAddresses;
+  if (target.route && isUnprobedHttp2(target.route)) return 'called';
   if (baseline.workingAddresses.includes(target.key)) return 'worked';
   if (target.route?.internal && responding.includes(portKey(service, target.route.port)))
     return 'called';
@@ -246,18 +255,32 @@ function portKey({ spec }: Service, port: number): string {
   return `port ${spec?.name}:${port}`;
 }
 
-/** Returns the keys of the open ports whose calls a release gives to an internal route. */
+/** Returns the keys of the open ports that a release gives to an internal route, or switches to HTTP/2. */
 function takenPorts(view: ReadView, { services }: Release): string[] {
-  const portsOf = (spec: ServiceSpec | undefined) =>
-    routePorts(routesOfSpec(spec).filter(isInternal));
   return services.flatMap(({ action, serviceId, specId }) => {
     const service = action === 'update' ? view.get('service', serviceId) : undefined;
-    if (service === undefined) return [];
-    const isOpen = (port: number) =>
-      replicaTasks(view, serviceId).some((task) => serves(task) && hasListenedOn(task, port));
-    return portsOf(specOf(view, specId))
-      .filter((port) => !portsOf(service.spec).includes(port) && isOpen(port))
-      .map((port) => portKey(service, port));
+    const [before, after] = [service?.spec, service && specOf(view, specId)];
+    if (!service || !before || !after) return [];
+    const added = (matches: (route: HttpRoute) => boolean) => {
+      const [old, now] = [before, after].map((spec) =>
+        routePorts(routesOfSpec(spec).filter(matches)),
+      );
+      return (now ?? []).filter((port) => !old?.includes(port));
+    };
+    const tasks = () => replicaTasks(view, serviceId).filter(serves);
+    const internal = added(isInternal).filter((port) =>
+      tasks().some((task) => hasListenedOn(task, port)),
+    );
+    // New tasks have to complete the handshake before they are ready.
+    const switched = added(({ protocol }) => protocol === 'h2c').filter(
+      (port) =>
+        !replacesTasks(before, after) &&
+        tasks().some((task) => achievementsOf(task).workingPorts.includes(port)),
+    );
+    return [
+      ...internal.map((port) => portKey(service, port)),
+      ...switched.map((port) => switchKey(service, port)),
+    ];
   });
 }
 

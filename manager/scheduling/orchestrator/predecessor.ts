@@ -1,8 +1,9 @@
 // Finds the task whose ports a new task is expected to open too.
 import type { Listeners, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../shared/model/equal.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { hasListened } from '../../../shared/model/service/readiness.ts';
+import { hasListened, isKnownSilent } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -27,7 +28,10 @@ export class Predecessors {
     const { ports = [], unresponsive, errorStatus } = this.#listenersOf(task, earlier) ?? {};
     // A task that returns errors has responded.
     const predecessor = { ports, unresponsive: unresponsive === true && errorStatus === undefined };
-    return ports.length > 0 ? { ...task, predecessor } : task;
+    if (ports.length > 0) return { ...task, predecessor };
+    return earlier.some((other) => isWorkerLike(task, other))
+      ? { ...task, ignoresExposed: true }
+      : task;
   }
 
   #listenersOf(task: Task, earlier: readonly Task[]): Listeners | undefined {
@@ -56,6 +60,16 @@ export class Predecessors {
     this.#peers.set(specVersion, peer);
     return peer;
   }
+}
+
+/** Reports whether `other` has run the command of `task`, instead of that of its image, without opening a port. */
+function isWorkerLike(task: Task, other: Task): boolean {
+  const commandOf = ({ spec }: Task) => [
+    ...(spec?.container?.command ?? []),
+    ...(spec?.container?.args ?? []),
+  ];
+  const isSilent = isKnownSilent(other) || (other.ignoresExposed === true && !hasListened(other));
+  return isSilent && commandOf(task).length > 0 && sameValue(commandOf(task), commandOf(other));
 }
 
 function hasBeenReady(task: Task): boolean {

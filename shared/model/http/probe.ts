@@ -89,3 +89,8 @@ export function probePathOf(route: HttpRoute): string | undefined {
   if (route.protocol !== 'http' || route.forwardAuth) return undefined;
   return route.path.slice(route.stripPrefix.length) || '/';
 }
+
+/** Reports whether a route receives no probes only because it uses HTTP/2. */
+export function isUnprobedHttp2({ protocol, probe, redirectTo }: HttpRoute): boolean {
+  return protocol === 'h2c' && probe === '' && !redirectTo;
+}

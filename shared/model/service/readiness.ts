@@ -50,6 +50,11 @@ export function closedPortsOf({ status }: Task): readonly number[] {
   return status?.closedPorts?.ports ?? [];
 }
 
+/** Returns the closed ports of a task's routes or, if it has none and listens on no published port, the targets of those. */
+export function missingPortsOf({ status }: Task): readonly number[] {
+  return (status?.closedPorts ?? status?.closedTargets)?.ports ?? [];
+}
+
 export function listensOnNoRoute(task: Task): boolean {
   const closed = closedPortsOf(task);
   return closed.length > 0 && routePorts(routesOfTask(task)).every((port) => closed.includes(port));
@@ -58,6 +63,11 @@ export function listensOnNoRoute(task: Task): boolean {
 /** Reports whether a task has listened on a TCP port. */
 export function hasListened({ status }: Task): boolean {
   return (status?.listeners?.ports.length ?? 0) > 0;
+}
+
+/** Reports whether a task has opened no port within its wait, and cannot be importing data either. */
+export function isKnownSilent({ status }: Task): boolean {
+  return status?.silent === true && !status.importing;
 }
 
 export function hasListenedOn({ status }: Task, port: number): boolean {

@@ -1,7 +1,7 @@
 import { Socket } from 'node:net';
 import { PROBE_USER_AGENT } from '../../../../shared/model/http/probe.ts';
 import { openSockets } from '../../../network/kernel/io/namespace-sockets.ts';
-import { type CheckResult, type PortCheck, parseHead } from '../port-check.ts';
+import { type CheckResult, HANDSHAKE_PATH, type PortCheck, parseHead } from '../port-check.ts';
 
 type Request = NonNullable<PortCheck['request']>;
 
@@ -74,9 +74,17 @@ async function sendHttp2(socket: Socket, request: Request, done: (result: CheckR
   const { host, ...headers } = headersOf(request);
   const fail = () => done('failed');
   try {
-    http2
+    const session = http2
       .connect('http://task', { createConnection: () => socket })
-      .on('error', fail)
+      .on('error', fail);
+    if (request.path === HANDSHAKE_PATH) {
+      session.on('remoteSettings', () => {
+        done({ status: 200, location: '' });
+        session.close();
+      });
+      return;
+    }
+    session
       .request({ ...headers, ':authority': host, ':path': request.path })
       .on('response', ({ ':status': status = 0, location = '' }) => done({ status, location }))
       .on('error', fail)

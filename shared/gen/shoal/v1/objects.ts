@@ -550,7 +550,11 @@ export interface Task {
     | string
     | undefined;
   /** The service's new target ports that the task has not opened. The task keeps its old targets meanwhile. */
-  awaitedPorts?: PortList | undefined;
+  awaitedPorts?:
+    | PortList
+    | undefined;
+  /** Set if an earlier task with the same command has opened no port. The image's exposed ports then belong to another command. */
+  ignoresExposed?: boolean | undefined;
 }
 
 export interface Task_ServiceLabelsEntry {
@@ -4682,6 +4686,7 @@ function createBaseTask(): Task {
     trial: undefined,
     probeHost: undefined,
     awaitedPorts: undefined,
+    ignoresExposed: undefined,
   };
 }
 
@@ -4797,6 +4802,9 @@ export const Task: MessageFns<Task> = {
     }
     if (message.awaitedPorts !== undefined) {
       PortList.encode(message.awaitedPorts, writer.uint32(498).fork()).join();
+    }
+    if (message.ignoresExposed !== undefined) {
+      writer.uint32(504).bool(message.ignoresExposed);
     }
     return writer;
   },
@@ -5113,6 +5121,14 @@ export const Task: MessageFns<Task> = {
             message.awaitedPorts = PortList.decode(reader, reader.uint32());
             continue;
           }
+          case 63: {
+            if (tag !== 504) {
+              break;
+            }
+
+            message.ignoresExposed = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5195,6 +5211,7 @@ export const Task: MessageFns<Task> = {
     message.awaitedPorts = (object.awaitedPorts !== undefined && object.awaitedPorts !== null)
       ? PortList.fromPartial(object.awaitedPorts)
       : undefined;
+    message.ignoresExposed = object.ignoresExposed ?? undefined;
     return message;
   },
 };

@@ -45,12 +45,14 @@ test('a task that listens on none of its published ports is explained', (t) => {
   t.regex(problemOf(['80/tcp'], [], ['80/tcp']) ?? '', /port 80, .* only on localhost/);
   t.regex(problemOf(['80/tcp'], ['41000/udp']) ?? '', /does not listen on any TCP port yet/);
   t.regex(problemOf(['53/tcp'], ['53/udp']) ?? '', /only for UDP: append "\/udp"/);
+  t.regex(problemOf(['80/udp'], ['80/tcp']) ?? '', /only for TCP: remove "\/udp"/);
 });
 
-test('one open port is enough, and UDP ports are never required', (t) => {
+test('one open port is enough, and a UDP port can be closed', (t) => {
   t.is(problemOf(['80/tcp', '443/tcp'], ['80/tcp']), undefined);
   t.is(problemOf(['53/tcp', '53/udp'], ['53/udp', '8080/tcp']), undefined);
   t.is(problemOf(['514/udp'], ['8080/tcp']), undefined);
+  t.is(problemOf(['53/udp'], ['53/tcp', '53/udp']), undefined);
   t.is(problemOf([], ['8080/tcp']), undefined);
 });
 

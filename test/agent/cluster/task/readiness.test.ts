@@ -98,7 +98,8 @@ test('a routed task that closes its connections without a response is not ready'
 for (const [labels, path] of [
   [{ 'shoal.http.probe': '/up' }, '/up'],
   [{ 'shoal.http.probe': 'false' }, undefined],
-  [{ 'shoal.http.protocol': 'h2c' }, undefined],
+  [{ 'shoal.http.protocol': 'h2c' }, '*'],
+  [{ 'shoal.http.protocol': 'h2c', 'shoal.http.probe': 'false' }, undefined],
   [{ 'shoal.http.protocol': 'h2c', 'shoal.http.probe': '/up' }, '/up'],
 ] as const) {
   test(`a route with ${JSON.stringify(labels)} gets the request ${path}`, async (t) => {

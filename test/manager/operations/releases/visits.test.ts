@@ -290,3 +290,25 @@ for (const [title, ports, status, state] of [
     await world.submit([routed(2)]);
     t.is((await ended(world)).state, state, 'the second attempt');
   });
+
+for (const [status, state] of [
+  [502, 'failed'],
+  [415, 'deployed'],
+] as const)
+  test(`a route that switches its running tasks to gRPC and gets ${status} has ${state}`, async (t) => {
+    const world = t.context;
+    await world.deploy([site(200)]);
+    report(world, 'web', {
+      listeners: { ports: [80], unresponsive: false, working: { ports: [80] } },
+    });
+    await world.submit([site(200, { 'shoal.http.protocol': 'grpc' })]);
+    await world.cluster.until(
+      'the change',
+      () => world.history()[0]?.services[0]?.applied === 1,
+      5_000,
+      1,
+    );
+    world.cluster.outside.statusOf = () => status;
+    const { state: actual, verdict } = await ended(world);
+    t.deepEqual([actual, verdict?.addresses.length], [state, 1]);
+  });

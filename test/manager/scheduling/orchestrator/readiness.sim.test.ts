@@ -221,3 +221,18 @@ test('a routed task whose wait has timed out replaces no task that responds', as
   await cluster.until(() => state() === 'completed');
   t.deepEqual([cluster.serving(id).some(isOld), skipped()], [false, undefined]);
 });
+
+const command = (...args: string[]): Fields => ({ task: { container: { args } } });
+
+for (const [title, before, after, expected] of [
+  ['the same command', command('work'), command('work'), true],
+  ['another command', command('work'), command('serve'), undefined],
+  ["the image's command", {}, {}, undefined],
+] as const)
+  test(`the successor of a silent task with ${title} ignores exposed ports: ${expected}`, async (t) => {
+    const first = { ports: [], silentMs: 0 };
+    const { cluster, id, update, state } = await start(t, before, { first });
+    await update(after);
+    await cluster.until(() => state() === 'completed');
+    t.like(cluster.running(id), [{ ignoresExposed: expected }]);
+  });

@@ -67,3 +67,13 @@ test('a probe fails if the connection is closed, or the process has exited', asy
   await once(child, 'exit');
   t.is(await check({ request: REQUEST }), 'failed');
 });
+
+test('only an HTTP/2 server completes the handshake', async (t) => {
+  const request = { ...REQUEST, protocol: 'h2c', path: '*' };
+  const [http1, http2] = [
+    await serve(t, 'http.createServer()'),
+    await serve(t, 'http2.createServer()'),
+  ];
+  t.deepEqual(await http2.check({ request }), { status: 200, location: '' });
+  t.regex(String(await http1.check({ request })), /^(closed|failed)$/);
+});
