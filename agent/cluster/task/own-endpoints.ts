@@ -6,8 +6,8 @@ import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal
 import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { listensOnNoRoute } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { listensOnNoRoute } from '../../../shared/model/serving/serving.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
 import { type AssignmentSet, valueOfKind } from './assignment-set.ts';
 

@@ -34,9 +34,9 @@ import {
 } from '../../../shared/volumes/node-report.ts';
 import { displayName } from '../../model/find.ts';
 import { isIngress, takesTraffic } from '../../model/nodes/items.ts';
+import { hasTarget } from '../../model/routes/port-targets.ts';
 import { hasOtherTargets } from '../../model/routes/route-targets.ts';
 import { proxyNodeFilter } from '../../model/routes/routes.ts';
-import { hasTarget } from '../../model/services/port-targets.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
 import { backendsOf } from './backends.ts';

@@ -11,10 +11,10 @@ import {
   hasListened,
   hasListenedOn,
   isUnresponsive,
-  listensOnNoRoute,
   missingPortsOf,
 } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { listensOnNoRoute } from '../../../shared/model/serving/serving.ts';
 
 export { closedPortsOf, listensOnNoRoute };
 

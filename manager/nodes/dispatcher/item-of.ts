@@ -9,8 +9,8 @@ import {
   vipOf,
 } from '../../model/nodes/items.ts';
 import { plannedGapOf } from '../../model/routes/planned-gap.ts';
+import { previousPortTargetsOf } from '../../model/routes/port-targets.ts';
 import { withoutCopy } from '../../model/secret-data.ts';
-import { previousPortTargetsOf } from '../../model/services/port-targets.ts';
 import { samplingOf } from '../../model/services/scaling.ts';
 import { drillTask, isDrill } from '../../model/volumes/drill.ts';
 import type { ReadView } from '../../store/types.ts';

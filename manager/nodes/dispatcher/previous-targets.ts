@@ -1,7 +1,7 @@
 import type { TaskTargets } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { otherTargetsOf, previousPortTargetsOf } from '../../model/services/port-targets.ts';
+import { otherTargetsOf, previousPortTargetsOf } from '../../model/routes/port-targets.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 
 /** Detects when `ServiceVip.previous_targets` changes, which depends on a service's tasks. */

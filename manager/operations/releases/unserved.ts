@@ -3,17 +3,13 @@
 import { type Release, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { GATEWAY_STATUSES, MAINTENANCE_STATUS } from '../../../shared/model/http/probe.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
-import {
-  errorStatusOf,
-  listensElsewhere,
-  serves,
-  servingOf,
-} from '../../../shared/model/service/readiness.ts';
+import { errorStatusOf, listensElsewhere } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { serves, servingOf } from '../../../shared/model/serving/serving.ts';
 import { optionalServices } from '../../../shared/project/wait/order.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
-import { awaitedPortsOf } from '../../model/services/port-targets.ts';
+import { awaitedPortsOf } from '../../model/routes/port-targets.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';

@@ -13,14 +13,10 @@ import { isInternal } from '../../../shared/model/http/internal-routes.ts';
 import { isUnprobedHttp2 } from '../../../shared/model/http/probe.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
-import {
-  achievementsOf,
-  hasListenedOn,
-  serves,
-  servingOf,
-} from '../../../shared/model/service/readiness.ts';
+import { achievementsOf, hasListenedOn } from '../../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
+import { serves, servingOf } from '../../../shared/model/serving/serving.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';

@@ -3,13 +3,13 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import { keepsTarget } from '../../model/routes/port-targets.ts';
 import { closedPortsOf } from '../../model/routes/route-readiness.ts';
 import {
   hasOtherTargets,
   movedRoutePorts,
   withRouteLabels,
 } from '../../model/routes/route-targets.ts';
-import { keepsTarget } from '../../model/services/port-targets.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
 

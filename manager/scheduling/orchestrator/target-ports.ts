@@ -1,6 +1,6 @@
 import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
-import { awaitedPortsOf, haveSameTargets, portsFor } from '../../model/services/port-targets.ts';
+import { awaitedPortsOf, haveSameTargets, portsFor } from '../../model/routes/port-targets.ts';
 import { isUpToDate, taskPortsKey } from '../../model/services/spec-change.ts';
 import type { ServiceDraft } from './draft.ts';
 

@@ -7,8 +7,9 @@ import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { achievementsOf, hasServed } from '../../../shared/model/service/readiness.ts';
+import { achievementsOf } from '../../../shared/model/service/readiness.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
+import { hasServed } from '../../../shared/model/serving/serving.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 

@@ -7,7 +7,7 @@ import {
 } from '../../../../agent/cluster/task/port-check.ts';
 import { TaskRunner } from '../../../../agent/cluster/task/runner.ts';
 import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { servingOf } from '../../../../shared/model/service/readiness.ts';
+import { servingOf } from '../../../../shared/model/serving/serving.ts';
 import { settle } from '../../../support/manual-clock.ts';
 import { setUp, wanted } from './runner-set-up.ts';
 

@@ -10,7 +10,7 @@ const routed = (port: number) => ({
   labels: { 'shoal.http.host': 'shop.test', 'shoal.http.port': String(port) },
 });
 const LISTENING = { listeners: { ports: [8080] } };
-const UDP = { protocol: 'udp', targetPort: 8080 };
+const UDP = { endpoint: { ports: [{ protocol: 'udp', targetPort: 8080 }] } };
 const closed = { ports: [9090], listensElsewhere: true };
 
 for (const [title, spec, status, expected] of [
@@ -26,7 +26,7 @@ for (const [title, spec, status, expected] of [
   ['the port of its route', routed(8080), LISTENING, false],
   ['a route to another port', routed(9090), LISTENING, true],
   ['a corrected route', routed(8080), { ...LISTENING, closedPorts: closed }, true],
-  ['its TCP port published for UDP', { endpoint: { ports: [UDP] } }, LISTENING, true],
+  ['its TCP port published for UDP', UDP, LISTENING, true],
   ['no ports', {}, LISTENING, false],
   ['a published port, if its listeners are unknown', published(9090), {}, false],
 ] as const) {

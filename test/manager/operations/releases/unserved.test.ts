@@ -1,7 +1,7 @@
 // Tests the releases whose tasks do not serve, with the real runner and orchestrator on fake hosts.
 import anyTest, { type TestFn } from 'ava';
+import { previousPortTargetsOf } from '../../../../manager/model/routes/port-targets.ts';
 import { serviceRoutesOf } from '../../../../manager/model/routes/routes.ts';
-import { previousPortTargetsOf } from '../../../../manager/model/services/port-targets.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { type Task, TaskState, TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';

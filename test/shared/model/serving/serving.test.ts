@@ -1,6 +1,6 @@
 import test from 'ava';
 import { Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { type Serving, serves, servingOf } from '../../../../shared/model/service/readiness.ts';
+import { type Serving, serves, servingOf } from '../../../../shared/model/serving/serving.ts';
 
 type Fields = Parameters<typeof Task.fromPartial>[0];
 

@@ -6,7 +6,7 @@ import type { PortConfig, Service, Task } from '../../../shared/gen/shoal/v1/obj
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { hasListenedOn } from '../../../shared/model/service/readiness.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { movedRoutePorts } from '../routes/route-targets.ts';
+import { movedRoutePorts } from './route-targets.ts';
 
 /** Limits the size of a task, because a range can have thousands of ports. */
 const MAX_AWAITED_PORTS = 16;
