@@ -59,7 +59,7 @@ function deadlineMs(text = '10m'): number {
 const drain = command({
   name: 'drain',
   about:
-    'Move all tasks off a node, together with their local volumes. A replacement task starts before the old task stops if the service is stateless and listens on a port, or if its update order is start-first',
+    'Move all tasks off a node, together with their local volumes. A replacement task starts before the old task stops if the service is stateless and listens on a port or has several replicas, or if its update order is start-first',
   takes: 'NODE',
   flags: {
     ...DEADLINE,

@@ -7,7 +7,12 @@ import {
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
-import { canOverlapWithoutRoute, lacksOrder } from '../../shared/model/http/update-order.ts';
+import {
+  canOverlapWithoutRoute,
+  hasSeveralWorkers,
+  lacksOrder,
+} from '../../shared/model/http/update-order.ts';
+import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import { hasListened } from '../../shared/model/service/readiness.ts';
 import { restartPolicyOf } from '../../shared/model/service/restart-policy.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
@@ -31,7 +36,7 @@ export function awaitsReplacement(
   task: Task,
   cause: StopCause,
 ): boolean {
-  if (cause === 'constraint' || restartPolicyOf(task).condition === 'none') return false;
+  if (cause === 'constraint' || !canBeMoved(task)) return false;
   if (cause === 'drain') {
     if (!isStateful(service, task.spec) || CAUSES.drain.isExempt(view, service, task)) return false;
   }
@@ -39,6 +44,18 @@ export function awaitsReplacement(
     placementOf(service.spec?.labels ?? {})?.volume === 'require' && hasLocalVolume(task.spec);
   if (isRequired || setOfTask(view, service, task) !== undefined) return false;
   return otherNodes(view, service, task).some((node) => !isDrained(node));
+}
+
+/**
+ * Reports whether a task that Shoal stops in order to place it elsewhere gets a replacement. In a Compose file, `restart: "no"`
+ * concerns only the exits of a server. A task without a port can be a script, which must not run twice.
+ */
+export function canBeMoved(task: Task): boolean {
+  if (restartPolicyOf(task).condition !== 'none') return true;
+  const { serviceLabels, ports, status } = task;
+  const isServer = routesOfTask(task).length > 0 || ports.length > 0 || hasListened(task);
+  const hasExited = status?.state === TaskState.COMPLETE || status?.state === TaskState.FAILED;
+  return hasComposeLifecycle(serviceLabels) && isServer && !hasExited;
 }
 
 /** Reports whether a task's data stays on its drained node, so that no replacement can be prepared while the task runs. */
@@ -50,7 +67,8 @@ export function staysWithData(view: ReadView, service: Service, task: Task): boo
 
 /**
  * Reports whether a task without routes keeps running until its replacement is ready, although its service has no update
- * order. That applies to a task that listens, unless the old or the new spec has a reason to run only once.
+ * order. That applies to a task that listens or is one of several workers, unless the old or the new spec has a reason to
+ * run only once.
  */
 export function isReplacedFirst(
   view: ReadView,
@@ -59,7 +77,8 @@ export function isReplacedFirst(
   purpose: 'update' | 'move',
 ): boolean {
   const { spec } = service;
-  if (spec === undefined || !hasListened(task) || routesOfTask(task).length > 0) return false;
+  if (spec === undefined || routesOfTask(task).length > 0) return false;
+  if (!hasListened(task) && !hasSeveralWorkers(spec)) return false;
   const next = { spec: spec.task, ports: spec.endpoint?.ports ?? [], serviceLabels: spec.labels };
   const isStateless = (one: typeof next) =>
     canOverlapWithoutRoute(one) && !isStateful(service, one.spec);

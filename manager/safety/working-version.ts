@@ -104,14 +104,15 @@ export function fallbackVersion(view: ReadView, service: Service): Fallback | un
  * service would otherwise count as capacity, and a version whose image is only on lost nodes cannot start at all. Other
  * services keep restarting such tasks, as in Swarm.
  */
-export function restoresFailedReplicas(view: ReadView, { spec }: Service): boolean {
-  if (spec === undefined) return false;
-  const holders = view.byKey(
-    'node',
-    'image',
-    digestOfName(spec.task?.container?.image ?? '') ?? '',
-  );
-  return followsLoad(spec) || (holders.length > 0 && !holders.some(takesTraffic));
+export function restoresFailedReplicas(view: ReadView, service: Service): boolean {
+  return (service.spec !== undefined && followsLoad(service.spec)) || hasLostImage(view, service);
+}
+
+/** Reports whether a service's image is in no registry, and only on nodes that are down. */
+export function hasLostImage(view: ReadView, { spec }: Service): boolean {
+  const digest = digestOfName(spec?.task?.container?.image ?? '');
+  const holders = view.byKey('node', 'image', digest ?? '');
+  return holders.length > 0 && !holders.some(takesTraffic);
 }
 
 /** Describes the version that new tasks get after a failed update. `remedy` is set if that is the failed version. */

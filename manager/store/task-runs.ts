@@ -65,6 +65,7 @@ function recordOf(task: Task, exit: TaskStatus): Task {
     localVolumes: undefined,
     fallbackFor: undefined,
     restartRequest: undefined,
+    nextImage: undefined,
     wasGivenUp: undefined,
     stopReason: undefined,
     stopCode: undefined,

@@ -175,6 +175,7 @@ export const FIELDS = {
   'no-progress': { seconds: 'number', task: 'string', error: 'string' },
   'task-delayed': { task: 'string', cause: 'reason' },
   'node-disk-pressure': { node: 'string', pressure: 'string' },
+  'awaits-image': { task: 'string', image: 'string' },
   'no-room-to-overlap': { cause: 'reason' },
   'stop-refused': { cause: 'reason' },
 

@@ -77,6 +77,16 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'next-image': {
+    title: 'the download of a new image before the old task stops',
+    usage:
+      'Automatic. Until all nodes support the feature, a task with data stops before its new image is downloaded.',
+    since: '0.8.0',
+    // An older node would never report the result of the download.
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

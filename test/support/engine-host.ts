@@ -943,7 +943,12 @@ export class EngineHost {
       const reports = [];
       for (const task of this.store.all('task')) {
         const state = nextState(task);
-        if (state === undefined || task.status === undefined) continue;
+        if (task.status === undefined) continue;
+        if (state === undefined) {
+          const nextImage = downloadResult(task);
+          if (nextImage) reports.push(taskStatusAction(task.id, { ...task.status, nextImage }));
+          continue;
+        }
         this.#showContainer(task, state);
         const container = { containerId: containerIdOf(task), pid: 1, exitCode: 0 };
         const status = { ...task.status, container, atMs: Date.now(), state, message: 'played' };
@@ -1017,6 +1022,14 @@ function nextState(task: Task): TaskState | undefined {
   if (state < TaskState.READY) return TaskState.READY;
   if (task.desiredState !== TaskState.RUNNING) return undefined;
   return task.spec?.container?.image.startsWith('crashing') ? TaskState.FAILED : TaskState.RUNNING;
+}
+
+/** Returns the result of a download that the managers have requested, unless they have it. */
+function downloadResult({ nextImage, status }: Task) {
+  if (nextImage === undefined) return undefined;
+  const { image, requestedAtMs } = nextImage;
+  if (requestedAtMs === status?.nextImage?.requestedAtMs) return undefined;
+  return { requestedAtMs, err: image.startsWith('missing') ? `No such image: ${image}` : '' };
 }
 
 function namedNode(hostname: string, role: NodeRole): Node {

@@ -12,6 +12,7 @@ import { createAction, taskStatusAction, updateAction } from '../../manager/stor
 import type { Writer } from '../../manager/store/types.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import {
+  type NextImageResult,
   type Node,
   NodeState,
   type Service,
@@ -49,6 +50,8 @@ export type Behaviour = Readonly<{
   ports: readonly number[];
   /** Time from running until the first response of a task with `ports`. It can be ready before that. */
   respondsMs: number;
+  /** The download of the image of the task's successor. It fails if `err` is not empty. */
+  nextImage: Readonly<{ afterMs: number; err: string }>;
   /** Ends the task in `state` after it has run for `afterMs`. With 0, it ends before it runs. */
   end?: Readonly<{ state: TaskState; afterMs: number }> | undefined;
 }>;
@@ -275,7 +278,13 @@ export class SimulatedCluster {
       if (task.nodeId === '' || this.#silent.has(task.nodeId)) continue;
       const state = this.#next(task);
       const status = task.status;
-      if (state === undefined || status === undefined) continue;
+      if (status === undefined) continue;
+      if (state === undefined) {
+        const nextImage = this.#download(task);
+        if (nextImage)
+          reports.push(taskStatusAction(task.id, { ...status, atMs: this.nowMs, nextImage }));
+        continue;
+      }
       const {
         readyMs = 0,
         silentMs,
@@ -304,6 +313,16 @@ export class SimulatedCluster {
       reports.push(taskStatusAction(task.id, silent ? { ...report, silent } : report));
     }
     if (reports.length > 0) await this.fixture.writer.write(reports);
+  }
+
+  /** Returns the result of a download that has just ended. */
+  #download(task: Task): NextImageResult | undefined {
+    const requestedAtMs = task.nextImage?.requestedAtMs;
+    if (requestedAtMs === undefined || requestedAtMs === task.status?.nextImage?.requestedAtMs)
+      return undefined;
+    const { afterMs = 0, err = '' } = this.behaviour(task).nextImage ?? {};
+    const hasEnded = this.#after(`${task.id}/download/${requestedAtMs}`, afterMs);
+    return hasEnded ? { requestedAtMs, err } : undefined;
   }
 
   #next(task: Task): TaskState | undefined {

@@ -11,6 +11,7 @@ import { unreachable } from '../../../shared/unreachable.ts';
 import { survivesReboot } from '../../containers/runtime/record.ts';
 import type { Container } from '../../containers/runtime/types.ts';
 import { Drain } from './drain.ts';
+import { NextImageDownload } from './next-image.ts';
 import type { StoppingTask } from './predecessors.ts';
 import type { RunEnd } from './restart-decision.ts';
 import {
@@ -93,6 +94,11 @@ export class TaskRunner {
   readonly #container: TaskContainer;
   readonly #drain: Drain;
   readonly #runs: TaskRuns;
+  readonly #nextImage = new NextImageDownload(
+    (request, signal) =>
+      this.#container.pull(request, AbortSignal.any([signal, this.#stop.signal])),
+    () => this.#reportNextImage(),
+  );
   readonly #stop = new AbortController();
   readonly #removal = new AbortController();
   readonly #released = Promise.withResolvers<void>();
@@ -176,6 +182,7 @@ export class TaskRunner {
       this.#stop.abort(new ShoalError('cancelled', 'the task is being stopped'));
     }
     if (task.desiredState === TaskState.REMOVE) this.#removal.abort();
+    this.#nextImage.follow(this.#stop.signal.aborted ? undefined : task.nextImage);
     this.#followRequest();
     this.#runs.taskChanged();
     this.#onUpdate();
@@ -507,6 +514,12 @@ export class TaskRunner {
     if (this.#state.phase === 'running' && last?.healthy) this.#report(last);
   }
 
+  /** Repeats the last status with the result of the download. A task without a status yet includes it in its first. */
+  #reportNextImage(): void {
+    if (this.#lastReport && !this.#isClosed && !this.#stop.signal.aborted)
+      this.#report(this.#lastReport.report);
+  }
+
   /** Repeats the last status with the new diagnosis, unless the error of that status cannot include it. */
   #reportDiagnosis(): void {
     const last = this.#lastReport?.report;
@@ -600,6 +613,7 @@ export class TaskRunner {
       ...(importing && { importing }),
       ...(state === TaskState.STARTING &&
         this.#process?.listensUnhealthy && { listensUnhealthy: true }),
+      ...(this.#nextImage.result && { nextImage: this.#nextImage.result }),
       ...(interrupted.length > 0 && { incompleteData: { paths: [...interrupted] } }),
       ...(keptFiles.length > 0 && { keptFiles: { files: [...keptFiles] } }),
       ...(state === TaskState.RUNNING && this.#process?.isUnchecked && { unchecked: true }),

@@ -119,7 +119,9 @@ function listOf(names: readonly string[]): string {
   return names.length > 3 ? `${shown} and ${names.length - 3} more` : shown;
 }
 
-function withoutLogin(task: Task): Task {
+/** The request for the next image is omitted, because its download would fail without the login. */
+function withoutLogin(assigned: Task): Task {
+  const task = assigned.nextImage ? { ...assigned, nextImage: undefined } : assigned;
   const { spec } = task;
   if (!spec?.container?.registryAuth) return task;
   return { ...task, spec: { ...spec, container: { ...spec.container, registryAuth: '' } } };

@@ -28,7 +28,7 @@ import type {
 import type { SlotVolume } from '../../containers/volume/types.ts';
 import type { ImagePeers } from '../../image/peers/types.ts';
 import type { ImageGate } from '../../image/trust/types.ts';
-import type { Images, RegistryAuth } from '../../image/types.ts';
+import type { Image, Images, RegistryAuth } from '../../image/types.ts';
 import type { DataPlane, TaskNetworking } from '../../network/model/types.ts';
 import type { ClusterMount } from '../volumes/backend.ts';
 import {
@@ -217,10 +217,7 @@ export class TaskContainer {
         // Do not retry the pull. The operator must see an unreachable registry, and the restart policy decides whether
         // a replacement task tries again.
         steps.during(`pulling image ${withoutDigest(spec.image)}`, async () => {
-          const auth = deps.registryAuth(spec.registryAuth);
-          const neighbours = deps.neighboursOf?.(this.#task().id);
-          const pulled = await deps.images.ensure(spec.image, auth, within, neighbours);
-          await deps.gate.admit({ image: pulled, name: spec.image, auth, neighbours }, within);
+          const pulled = await this.pull(spec, within);
           deps.runtime.prefetch(pulled);
           return pulled;
         }),
@@ -269,6 +266,19 @@ export class TaskContainer {
       void deps.shipped?.release(id);
       steps.end();
     }
+  }
+
+  /** Returns an image that the node's policy admits, and downloads it if necessary. */
+  async pull(
+    { image: name, registryAuth }: Readonly<{ image: string; registryAuth: string }>,
+    signal: AbortSignal,
+  ): Promise<Image> {
+    const deps = this.#deps;
+    const auth = deps.registryAuth(registryAuth);
+    const neighbours = deps.neighboursOf?.(this.#task().id);
+    const image = await deps.images.ensure(name, auth, signal, neighbours);
+    await deps.gate.admit({ image, name, auth, neighbours }, signal);
+    return image;
   }
 
   /** Starts the process. A restart stores `runs` before that. */

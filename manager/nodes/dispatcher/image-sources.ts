@@ -42,7 +42,8 @@ export function imageSources(
   ) {
     throw new ShoalError('permission-denied', `task ${taskId} is not running on node ${nodeId}`);
   }
-  const image = imageOf(task);
+  // A task that waits for the image of its successor is running, so it has its own.
+  const image = task.nextImage?.image ?? imageOf(task);
   const digest = digestOfName(image);
   // The node also fetches shipped files from the managers' nodes.
   if (digest === undefined)

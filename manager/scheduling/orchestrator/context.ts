@@ -1,5 +1,5 @@
 import type { AdjustTime } from '../../../shared/clock-steps.ts';
-import type { LogDriver, Node, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { LogDriver, Node, Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Unit } from '../../model/loop/loop.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
@@ -47,6 +47,11 @@ export interface ClusterContext {
   sharesNetwork?(serviceName: string): boolean;
   /** Returns a task's activity. It is measured only for autoscaled services. */
   activityOf?(task: Task): TaskActivity | undefined;
+  /**
+   * Returns how many of `count` tasks are expected to fit in addition to the replicas of a replicated service. If undefined,
+   * all do.
+   */
+  roomFor?(service: Service, count: number): number;
   newId(): string;
 }
 

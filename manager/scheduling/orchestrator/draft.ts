@@ -285,6 +285,7 @@ function changesOf({ task, stored, removed }: Entry): StoreAction[] {
     task.ports !== stored.ports ||
     task.awaitedPorts !== stored.awaitedPorts ||
     task.restartsInPlace !== stored.restartsInPlace ||
+    task.nextImage !== stored.nextImage ||
     task.wasGivenUp !== stored.wasGivenUp ||
     task.isGapExpired !== stored.isGapExpired ||
     task.restartRequest !== stored.restartRequest

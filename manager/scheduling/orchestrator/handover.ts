@@ -88,7 +88,8 @@ export function finishSlot(draft: ServiceDraft, slot: Slot, context: ServiceCont
  * exempt, because its version has worked. Tasks with routes are covered by `isNeededForRoutes`.
  */
 export function requireResponse(draft: ServiceDraft, context: ServiceContext): void {
-  const state = draft.service?.updateStatus?.state;
+  const { service } = draft;
+  const state = service?.updateStatus?.state;
   if (state === 'rollback_started' || state === 'rollback_paused') return;
   const wanted = [...draft.slots.values()].flatMap((slot) => slot.wanted);
   const isOld = ({ task }: Entry) => isDirty(context, task);
@@ -100,9 +101,14 @@ export function requireResponse(draft: ServiceDraft, context: ServiceContext): v
       !isOld(entry),
   );
   if (created.length === 0) return;
-  const responding = wanted.filter(
-    (entry) => isServing(entry) && hasListened(entry.task) && !isUnresponsive(entry.task),
-  );
+  // An old task that stops before its prepared successor starts protects nothing.
+  const staysBeside = ({ task }: Entry) =>
+    !service ||
+    !draft.slot(task.slot, task.nodeId).wanted.some((next) => created.includes(next)) ||
+    startsFirst(service, currentPolicyOf(service).order, task, context);
+  const responding = wanted
+    .filter((entry) => isServing(entry) && hasListened(entry.task) && !isUnresponsive(entry.task))
+    .filter(staysBeside);
   if (responding.length === 0 || !responding.every(isOld)) return;
   for (const entry of created) entry.task = { ...entry.task, mustRespond: true };
 }

@@ -1,7 +1,6 @@
 import { adjustDeadline } from '../../../shared/clock-steps.ts';
 import { type Service, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
 import { awaitsResponse } from '../../../shared/model/service/readiness.ts';
-import { restartPolicyOf } from '../../../shared/model/service/restart-policy.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
@@ -10,7 +9,12 @@ import { stopFields } from '../../../shared/reasons/write.ts';
 import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { VOLUME_HOLD_MS } from '../../model/volumes/move-timeouts.ts';
 import type { StopCause } from '../../safety/causes.ts';
-import { awaitsReplacement, hasSuccessorNode, staysWithData } from '../../safety/working-copy.ts';
+import {
+  awaitsReplacement,
+  canBeMoved,
+  hasSuccessorNode,
+  staysWithData,
+} from '../../safety/working-copy.ts';
 import type { ClusterContext, ServiceContext } from './context.ts';
 import { movesOf } from './departure.ts';
 import {
@@ -103,9 +107,9 @@ function beginHandover(
   const { task } = old;
   if (cause === 'drain' && staysWithData(cluster.view, service, task)) return false;
   const { order } = currentPolicyOf(service);
-  const isStartedFirst = startsFirst(service, order, task, context) && canReplace(old);
+  const isStartedFirst = startsFirst(service, order, task, context) && canBeMoved(task);
   // A task that stops first only because of its data still keeps running until its replacement is prepared.
-  const isPreparedFirst = isStartedFirst || (order === 'start-first' && canReplace(old));
+  const isPreparedFirst = isStartedFirst || (order === 'start-first' && canBeMoved(task));
   const mustWait = awaitsReplacement(cluster.view, service, task, cause);
   if (!isPreparedFirst && !mustWait) return false;
   if (canOverlap(cluster, service, task, 'move')) {
@@ -148,10 +152,6 @@ export function explainMoves(
         entry.task = { ...task, ...stopFields({ code: 'rebalanced', text: requested }) };
     }
   }
-}
-
-function canReplace({ task }: Entry): boolean {
-  return restartPolicyOf(task).condition !== 'none';
 }
 
 /** Returns the time until which the slot's new task counts towards the parallelism. It may be in the past. */

@@ -17,7 +17,8 @@ import { isReplacedFirst } from '../../safety/working-copy.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
-import { permitStop } from './permit.ts';
+import { budgetOf, permitStop } from './permit.ts';
+import { awaitsNextImage } from './successor.ts';
 import { hasCapacity } from './volumes.ts';
 
 /** The placement rules that a node can meet after a task has stopped. */
@@ -104,16 +105,21 @@ function sharesNetwork({ serviceName }: Task, { cluster }: ServiceContext): bool
 
 /**
  * Falls back to stop-first in the slots whose additional task fits on no node. An old task keeps running if its
- * replacement would not fit in its place either.
+ * replacement would not fit in its place either. `busy` is the number of slots that are being updated.
  */
 export function stopBlockingTasks(
   draft: ServiceDraft,
   slots: readonly Slot[],
   service: Service,
+  busy: number,
   context: ServiceContext,
 ): void {
   const blocking = blockingTasks(slots, context);
   if (blocking.length === 0) return;
+  // Slots that have started together can exceed the parallelism, which still limits the stops.
+  const others = Math.max(0, busy - blocking.length);
+  const count = budgetOf(draft, service, context).openings('update', others);
+  if (count <= 0) return;
   // A task that is already stopping may free enough capacity.
   const isStopping = ({ task }: Entry) =>
     !isWanted(task.desiredState) && mayStillRun(task, context);
@@ -126,7 +132,8 @@ export function stopBlockingTasks(
     draft.wakeAt(settledAtMs);
     return;
   }
-  for (const entry of withRoomInPlace(blocking, service, context)) {
+  for (const entry of withRoomInPlace(blocking, service, context).slice(0, count)) {
+    if (awaitsNextImage(service, entry, context)) continue;
     const slot = draft.slot(entry.task.slot, entry.task.nodeId);
     const { approval } = permitStop(draft, slot, [entry], 'update', context);
     if (approval !== undefined) draft.stop([entry], approval);

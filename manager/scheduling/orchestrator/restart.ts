@@ -15,6 +15,7 @@ import { wasStoppedForMove } from '../../model/volumes/locations/placed.ts';
 import { rebootEffect } from '../../model/volumes/reboot.ts';
 import type { Exemption } from '../../safety/causes.ts';
 import type { StopApproval } from '../../safety/stop.ts';
+import { canBeMoved } from '../../safety/working-copy.ts';
 import { hasFailedVersion } from '../../safety/working-version.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isServing, observed, type ServiceDraft, type Slot, stateOf } from './draft.ts';
@@ -73,7 +74,7 @@ export function replacePreempted(
   const last = newest?.stopReason === undefined ? slot.entries.find(outlives)?.task : newest;
   if (last?.desiredState !== TaskState.SHUTDOWN || newest?.desiredState !== TaskState.SHUTDOWN)
     return;
-  if (restartPolicyOf(last).condition === 'none') return;
+  if (!canBeMoved(last)) return;
   const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newReplacement(cluster, service, last, { slot, desiredState }));
 }
@@ -196,7 +197,9 @@ export function stopAndReplace(
   context: ServiceContext,
 ): void {
   draft.stop([entry], cause);
-  if (hasReplacement(service, slot, entry, context) || isNeverRestarted(entry.task)) return;
+  if (hasReplacement(service, slot, entry, context)) return;
+  // A task that is lost with its node has ended, whereas a planned stop only moves it.
+  if (isNeverRestarted(entry.task) && (cause === 'node-lost' || !canBeMoved(entry.task))) return;
   const dueMs = startDueMs(entry.task, context.cluster);
   replace(draft, service, slot, entry, dueMs > context.nowMs ? dueMs : 0, context);
 }

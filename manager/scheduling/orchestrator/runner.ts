@@ -13,6 +13,7 @@ import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { hasListenedOn, isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
 import { isCurrentCopy } from '../../../shared/model/volume/copy-records.ts';
@@ -34,6 +35,7 @@ import { isUpdating } from '../../model/services/service-policy.ts';
 import { peersOf } from '../../model/volumes/locations/bindings.ts';
 import { setOfLocation } from '../../model/volumes/locations/volume-set.ts';
 import type { Change, ChangeBatch } from '../../store/types.ts';
+import type { Account } from '../scheduler/account.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
 import { stateOf } from './draft.ts';
 import { EvictionLimiter } from './eviction.ts';
@@ -50,7 +52,10 @@ const BROKEN_RETRY_MS = 5000;
 const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
 
 export type OrchestratorDeps = LeaderDeps &
-  Readonly<{ autoscaler?: Required<Pick<ClusterContext, 'activityOf'>> }>;
+  Readonly<{
+    autoscaler?: Required<Pick<ClusterContext, 'activityOf'>>;
+    account?: Pick<Account, 'withRoomCheck'>;
+  }>;
 
 /** Runs the leader loop that orchestrates services and jobs. Resolves when `signal` aborts. */
 export function runOrchestrator(deps: OrchestratorDeps, signal: AbortSignal): Promise<void> {
@@ -215,8 +220,16 @@ export class Orchestrator implements LoopBody {
       lifetime: (taskId) => this.#lifetimeOf(taskId),
       sharesNetwork: (name) => store.countByKey('service', 'networkOf', name) > 0,
       activityOf: (task) => this.#deps.autoscaler?.activityOf(task),
+      roomFor: (service, count) => this.#roomFor(service, count),
       newId: () => newId(random),
     };
+  }
+
+  #roomFor(service: Service, count: number): number {
+    const { account, store } = this.#deps;
+    const replicas = replicasOf(service.spec) ?? 0;
+    const room = account?.withRoomCheck(store, (check) => check(service, replicas + count));
+    return room === undefined ? count : Math.max(0, room.replicas - replicas);
   }
 
   #wakeInMs(nowMs: number): number | undefined {
@@ -266,6 +279,7 @@ export class Orchestrator implements LoopBody {
       object.desiredState !== previous.desiredState ||
       // A rolling update waits for its new tasks to be ready, so a change in health matters.
       (is === TaskState.RUNNING && object.status?.healthy !== previous.status?.healthy) ||
+      object.status?.nextImage?.requestedAtMs !== previous.status?.nextImage?.requestedAtMs ||
       object.status?.hasFiles !== previous.status?.hasFiles ||
       isUnresponsive(object) !== isUnresponsive(previous) ||
       object.awaitedPorts?.ports.some((port) => hasListenedOn(object, port)) ||

@@ -14,6 +14,7 @@ import {
 } from '../../../shared/model/service/readiness.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
+import { serves } from '../../../shared/model/serving/serving.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { quotedError, taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { messageFields } from '../../../shared/reasons/write.ts';
@@ -27,6 +28,7 @@ import {
 } from '../../model/services/service-policy.ts';
 import { CAUSES } from '../../safety/causes.ts';
 import { permittedSpec } from '../../safety/start.ts';
+import { hasLostImage } from '../../safety/working-version.ts';
 import { type ClusterContext, isDirty, type ServiceContext } from './context.ts';
 import { diskPressureCheck } from './disk-pressure.ts';
 import { type Entry, isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
@@ -45,6 +47,7 @@ import { mayStillRun } from './partition.ts';
 import { budgetOf, permitStop, RECHECK_RULES_MS, type SlotPermit } from './permit.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
+import { awaitsNextImage, canPrepareBeside, reviewDownloads, slowDownload } from './successor.ts';
 import { createdAtMs, newTask, startDueMs } from './tasks.ts';
 import { slotsToStartTogether } from './together.ts';
 import { canOverlap } from './volumes.ts';
@@ -58,12 +61,15 @@ const ANALYSIS_SKIPPED = 'canary analysis skipped because no task of the old ver
 /**
  * Performs one step of a rolling update. Progress is derived from the tasks in the store (their versions, creation
  * times and exit states), so any leader can continue it. At most `parallelism` slots are in transition at a time, each
- * until its new task has run long enough (see `pauseAfterStart`), unless `together.ts` applies. Slots without a running
+ * until its new task has run long enough (see `proves`), unless `together.ts` applies. Slots without a running
  * task are updated first.
  */
 export function stepUpdate(draft: ServiceDraft, service: Service, context: ServiceContext): void {
   const slots = [...draft.slots.values()].filter(isOccupied);
-  for (const slot of slots) finishSlot(draft, slot, context);
+  for (const slot of slots) {
+    finishSlot(draft, slot, context);
+    reviewDownloads(draft, service, slot, context);
+  }
   if (isPaused(service)) return;
   // The task of a global service that a drain has yet to stop cannot be replaced on its node.
   const isDrained = ({ wanted }: Slot) =>
@@ -83,18 +89,18 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   if (progress.failed.length > policy.maxFailureRatio * Math.max(1, updated)) {
     if (fail(draft, service, policy, progress.failed[0], context)) return;
   }
-  // An update that tolerates this failure would start the slot's new task again and again, without any delay.
-  const final = progress.failed.find(({ task }) => hasLeftOldTask(dirty, task));
+  // An update that tolerates these failures would create the slot's new task again and again without any delay, or
+  // would give every slot a version that no node can start.
+  const final = progress.failed.find(
+    ({ task }) => hasLeftOldTask(dirty, task) || hasLostImage(context.cluster.view, service),
+  );
   if (final !== undefined) {
     const failureAction = policy.failureAction === 'rollback' ? 'rollback' : 'pause';
     fail(draft, service, { ...policy, failureAction }, final, context);
     return;
   }
-  if (policy.order === 'automatic') stopBlockingTasks(draft, slots, service, context);
-  // The operator can change the order while a task that was meant to start first is pending.
-  if (policy.order === 'stop-first')
-    stopBlockingTasks(draft, slots.filter(isStartedFirst), service, context);
   const busy = progress.inFlight + progress.unready;
+  if (policy.order !== 'start-first') stopBlockingTasks(draft, slots, service, busy, context);
   const count = Math.min(dirty.length, budgetOf(draft, service, context).openings('update', busy));
   const isHeld = policy.canary > 0 && dirty.length > 0;
   const canaries = isHeld
@@ -110,9 +116,9 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
   const blocker = diskPressureCheck(service, context);
   const candidates = dirty.filter((slot) => blocker(slot) === undefined).sort(brokenFirst);
   const together = candidates.some((slot) => restartableIn(slot, service, context))
-    ? undefined
+    ? []
     : slotsToStartTogether(service, slots, candidates, context);
-  const picked = together ?? candidates.slice(0, maxCanaries);
+  const picked = together.length > 0 ? together : candidates.slice(0, maxCanaries);
   const permits = picked.map((slot) => updateSlot(draft, service, slot, policy, context));
   // Waiting for a new task to become ready is the normal course of an update.
   const refusal =
@@ -140,6 +146,7 @@ export function stepUpdate(draft: ServiceDraft, service: Service, context: Servi
     stuck === undefined
       ? (dirty.map(blocker).find(Boolean) ??
         (refusal && { code: 'stop-refused', cause: refusal }) ??
+        slowDownload(draft, slots, context) ??
         readinessObstacle([...waitingFor, ...progress.loading]))
       : { code: 'task-delayed', task: slotName(stuck), cause: quotedError(stuck.status) };
   // An explicit start-first never accepts fewer tasks, so only the operator can choose the other order.
@@ -161,14 +168,9 @@ function readinessObstacle(tasks: readonly Task[]): Reason | undefined {
   return undefined;
 }
 
-/** Reports whether a new task that had to respond has exited and is not restarted, so that its slot keeps the old task. */
+/** Reports whether a new task has failed and is not restarted, so that its slot keeps the old task. */
 function hasLeftOldTask(dirty: readonly Slot[], task: Task): boolean {
-  const hasClients = routesOfTask(task).length > 0 || task.mustRespond === true;
-  return hasClients && dirty.some(({ newest }) => newest?.task.id === task.id);
-}
-
-function isStartedFirst({ wanted }: Slot): boolean {
-  return wanted.length > 1 && wanted.every(({ task }) => task.desiredState === TaskState.RUNNING);
+  return dirty.some(({ newest }) => newest?.task.id === task.id);
 }
 
 /** Counts the slots that have a task of the current spec version. */
@@ -250,6 +252,9 @@ type Progress = {
   watchedUntilMs: number;
 };
 
+/** A running new task whose slot has had no failure. */
+type Started = Readonly<{ sinceMs: number; unreadyUntilMs: number; isReady: boolean }>;
+
 function measure(
   draft: ServiceDraft,
   slots: readonly Slot[],
@@ -274,7 +279,10 @@ function measure(
     progress.inFlight += 1;
     draft.wakeAt(untilMs);
   };
-  const up: { sinceMs: number; unreadyUntilMs: number }[] = [];
+  const watch = (sinceMs: number) => {
+    progress.watchedUntilMs = Math.max(progress.watchedUntilMs, sinceMs + policy.monitorMs);
+  };
+  const up: Started[] = [];
   const routed = hasRoutes(draft) ? slots.flatMap(({ wanted }) => wanted) : [];
   const old = routed.filter(({ task }) => isDirty(context, task));
   const lost = awaitingLostNodes(service, slots, context);
@@ -310,11 +318,16 @@ function measure(
             runningSinceMs + readyTimeoutMs(current.task),
           );
         const untilMs = unreadyUntilMs(draft, current, context);
-        up.push({ sinceMs: runningSinceMs, unreadyUntilMs: untilMs });
+        up.push({
+          sinceMs: runningSinceMs,
+          unreadyUntilMs: untilMs,
+          isReady: serves(current.task),
+        });
         if (awaitsResponse(current.task) && untilMs > nowMs) progress.loading.push(current.task);
-      } else holdsUntil(runningSinceMs + policy.delayMs);
-      const watchedUntilMs = runningSinceMs + policy.monitorMs;
-      progress.watchedUntilMs = Math.max(progress.watchedUntilMs, watchedUntilMs);
+      } else {
+        holdsUntil(runningSinceMs + policy.delayMs);
+        watch(runningSinceMs);
+      }
     } else if (failed !== undefined) {
       // The slot's new task has failed. The task keeps being restarted, but does not block an update that tolerates the
       // failure.
@@ -341,9 +354,12 @@ function measure(
       progress.waitingFor.push(current.task);
     }
   }
-  const upSinceMs = up.map(({ sinceMs }) => sinceMs);
-  const pauseMs = pauseAfterStart(policy, upSinceMs, progress.failed.length > 0, nowMs);
-  for (const { sinceMs, unreadyUntilMs: untilMs } of up) {
+  const isProven = progress.failed.length === 0 && up.some((one) => proves(one, policy, nowMs));
+  const { delayMs, monitorMs, failureAction, monitored } = policy;
+  const pauseMs = isProven || failureAction === 'continue' ? delayMs : Math.max(delayMs, monitorMs);
+  for (const { sinceMs, unreadyUntilMs: untilMs, isReady } of up) {
+    if (monitored === 'each' || !isProven || !isReady) watch(sinceMs);
+    if (!isProven && sinceMs + monitorMs > nowMs) draft.wakeAt(sinceMs + monitorMs);
     if (sinceMs + pauseMs > nowMs || untilMs <= nowMs) holdsUntil(sinceMs + pauseMs);
     else {
       progress.unready += 1;
@@ -354,18 +370,12 @@ function measure(
 }
 
 /**
- * Returns how long a new task must run before the next slot is updated. The first tasks must survive the monitor
- * period, or a broken version could reach every slot before its first failure. After one has survived, only the delay
- * applies unless a task fails. Monitoring each task in turn would make an update of 20 tasks take minutes.
+ * Reports whether a task shows that its version works. Until one does, each slot waits for the monitor period, or a broken
+ * version could reach every slot before its first failure. Monitoring each task in turn would make an update of 20 tasks
+ * take minutes.
  */
-function pauseAfterStart(
-  { delayMs, monitorMs, failureAction }: UpdatePolicy,
-  upSinceMs: readonly number[],
-  hasFailed: boolean,
-  nowMs: number,
-): number {
-  const isProven = !hasFailed && upSinceMs.some((sinceMs) => sinceMs + monitorMs <= nowMs);
-  return isProven || failureAction === 'continue' ? delayMs : Math.max(delayMs, monitorMs);
+function proves({ sinceMs, isReady }: Started, policy: UpdatePolicy, nowMs: number): boolean {
+  return sinceMs + policy.monitorMs <= nowMs || (policy.monitored === 'none' && isReady);
 }
 
 function isCreatedBy(service: Service, startedAtMs: number, task: Task): boolean {
@@ -486,6 +496,13 @@ function updateSlot(
     draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.RUNNING }));
     return {};
   }
+  const [only] = wanted.length === 1 ? wanted : [];
+  if (only && !overlaps && canPrepareBeside(service, only, context)) {
+    // `handover.ts` stops the old task once the new one is prepared.
+    draft.create(slot, newTask(cluster, service, { slot, desiredState: TaskState.READY }));
+    return {};
+  }
+  if (only && awaitsNextImage(service, only, context)) return {};
   const permit = permitStop(draft, slot, wanted, 'update', context);
   if (permit.approval === undefined) return permit;
   draft.stop(wanted, permit.approval);

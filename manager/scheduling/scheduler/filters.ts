@@ -1,5 +1,6 @@
 import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
 import {
+  type Node,
   NodeAvailability,
   NodeState,
   type Platform,
@@ -321,6 +322,16 @@ function parsed(expressions: readonly string[]): Constraint[] | undefined {
   }
 }
 
+/** Reports whether a node has one of the platforms. An empty list allows all. */
+export function hasPlatform({ description }: Node, platforms: readonly Platform[]): boolean {
+  const os = (description?.platform?.os ?? '').toLowerCase();
+  const architecture = normalArchitecture(description?.platform?.architecture ?? '');
+  const matches = (platform: Platform) =>
+    (platform.os === '' || platform.os.toLowerCase() === os) &&
+    (platform.architecture === '' || normalArchitecture(platform.architecture) === architecture);
+  return platforms.length === 0 || platforms.some(matches);
+}
+
 function platformFilter(platforms: readonly Platform[]): Filter {
   const wanted = platforms.map(({ os, architecture }) => ({
     os: os.toLowerCase(),
@@ -331,15 +342,7 @@ function platformFilter(platforms: readonly Platform[]): Filter {
     key: `platforms ${JSON.stringify(wanted)}`,
     isStatic: true,
     changes: false,
-    passes: ({ node }) => {
-      const os = (node.description?.platform?.os ?? '').toLowerCase();
-      const architecture = normalArchitecture(node.description?.platform?.architecture ?? '');
-      return wanted.some(
-        (platform) =>
-          (platform.os === '' || platform.os === os) &&
-          (platform.architecture === '' || platform.architecture === architecture),
-      );
-    },
+    passes: ({ node }) => hasPlatform(node, platforms),
     explain: unmet('platform'),
     detail: () => ({ code: 'platform-unmet', platforms: list.join(' or ') }),
   };

@@ -1,12 +1,14 @@
 // The order in which an update replaces tasks. A service with an HTTP route and without an order of its own starts the
 // new task first, unless two of its tasks could conflict.
 
-import type { Service, Task } from '../../gen/shoal/v1/objects.ts';
+import type { Service, ServiceSpec, Task } from '../../gen/shoal/v1/objects.ts';
 import { AVAILABILITY_GROUP_LABEL, PLACE_GROUP_LABEL } from '../../labels/names.ts';
+import { followsLoad } from '../autoscale/labels.ts';
 import { containerOptions } from '../container/container-options.ts';
 import { usesHostNetwork } from '../network/host-network.ts';
 import { hasComposeLifecycle } from '../service/lifecycle.ts';
 import { partitionPolicyOf } from '../service/partition.ts';
+import { replicasOf } from '../service/replicas.ts';
 import { routesOfSpec, routesOfTask } from './service-routes.ts';
 
 /** `automatic` is start-first for each task that `toleratesOverlap` and whose replacement fits beside it. */
@@ -56,6 +58,15 @@ export function startsListenersFirst(service: Service, isRollback: boolean): boo
     !task?.container?.mounts.some(({ type }) => type === 'volume' || type === 'cluster') &&
     !(AVAILABILITY_GROUP_LABEL in labels || PLACE_GROUP_LABEL in labels)
   );
+}
+
+/**
+ * Reports whether the tasks of a Compose service already run beside each other, so that one more does no harm. A single
+ * replica without a port can be a scheduler, and the task of a global service can be its node's only agent.
+ */
+export function hasSeveralWorkers(spec: ServiceSpec): boolean {
+  if (!hasComposeLifecycle(spec.labels) || spec.mode?.$case !== 'replicated') return false;
+  return (replicasOf(spec) ?? 1) > 1 || followsLoad(spec);
 }
 
 function hasOrder({ spec, previousSpec }: Service, isRollback: boolean): boolean {

@@ -207,7 +207,9 @@ export function serviceState(
     : tasks.find(({ id }) => id === culpritId);
   const cause = culprit && causeOf(culprit);
   const causeText = cause?.reason && withRemedy(cause.reason, cause.remedy);
-  const delay = isBusy && isAvailabilityRefusal(update.reason) ? update.message : undefined;
+  const isDelayed =
+    isAvailabilityRefusal(update.reason) || findReason(update.reason, 'awaits-image');
+  const delay = isBusy && isDelayed ? update.message : undefined;
   const [last] = [
     ...down.map(({ failure }) => failure.task),
     ...tasks.filter(isHeldUp),

@@ -12,7 +12,10 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isObject } from '../../../../shared/json/fields.ts';
 import { effectiveAutoscale } from '../../../../shared/model/autoscale/labels.ts';
-import { startsListenersFirst } from '../../../../shared/model/http/update-order.ts';
+import {
+  hasSeveralWorkers,
+  startsListenersFirst,
+} from '../../../../shared/model/http/update-order.ts';
 import { endpointWarnings } from '../../../../shared/model/network/endpoint-options.ts';
 import { hasListened } from '../../../../shared/model/service/readiness.ts';
 import { labelWarnings } from '../../../../shared/model/service/service-labels.ts';
@@ -138,7 +141,7 @@ async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Pr
       ...serviceJson(
         insertDefaults && !call.hasVersion ? withEndpointSpec(shown) : shown,
         insertDefaults,
-        insertDefaults && !comparesImages(call) && (await hasListeningTask(deps, service, call)),
+        insertDefaults && !comparesImages(call) && (await toleratesSecondTask(deps, service, call)),
       ),
       ...(status && { AutoscaleStatus: status }),
     });
@@ -149,9 +152,13 @@ async function inspect(deps: Deps, rendered: JsonCache<Service>, call: Call): Pr
   );
 }
 
-/** Reports whether a current task has listened on a port. The tasks are read only if that decides the default order. */
-async function hasListeningTask(deps: Deps, service: Service, call: Call): Promise<boolean> {
+/**
+ * Reports whether a service has several workers, or a task that has listened on a port. The tasks are read only if that
+ * decides the default order.
+ */
+async function toleratesSecondTask(deps: Deps, service: Service, call: Call): Promise<boolean> {
   if (![false, true].some((isRollback) => startsListenersFirst(service, isRollback))) return false;
+  if (service.spec !== undefined && hasSeveralWorkers(service.spec)) return true;
   const control = deps.access.control(call.caller, call.reads);
   const { objects } = await control.list('task', { serviceIds: [service.id] }, call.signal);
   return objects.some((task) => isWanted(task.desiredState) && hasListened(task));

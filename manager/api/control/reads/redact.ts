@@ -123,6 +123,8 @@ export function redactServiceSpec(spec: ServiceSpec | undefined): ServiceSpec | 
 
 export function redactTask(task: Task): Task {
   const spec = redactTaskSpec(task.spec);
+  const { nextImage } = task;
+  if (nextImage) return { ...task, spec, nextImage: { ...nextImage, registryAuth: '' } };
   return spec === task.spec ? task : { ...task, spec };
 }
 

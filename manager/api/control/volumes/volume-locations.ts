@@ -45,6 +45,7 @@ import { replacementObstacle } from '../../../model/volumes/replacements.ts';
 import { grantStop } from '../../../safety/grant.ts';
 import { lossReason } from '../../../safety/home.ts';
 import { mountsSource, reinstated } from '../../../safety/retired-data.ts';
+import { canBeMoved } from '../../../safety/working-copy.ts';
 import type { ReadView } from '../../../store/types.ts';
 import type { ControlDeps } from '../deps.ts';
 import {
@@ -226,7 +227,7 @@ function requested(
   if (placed.every(({ nodeId }) => nodeId === to.id)) {
     throw precondition(`volume ${placed[0]?.volume} is already on ${hostnameOf(view, to.id)}`);
   }
-  const once = activeTasks(set).find(({ spec }) => spec?.restart?.condition === 'none');
+  const once = activeTasks(set).find((task) => !canBeMoved(task));
   if (once !== undefined) {
     throw precondition(
       `the tasks of service ${once.serviceName} are not restarted (--restart-condition none): scale the service to 0 first`,

@@ -56,6 +56,7 @@ test('forDisk() omits secrets and registry credentials', (t) => {
   const value = taskFixture({
     id: 'a',
     spec: { container: { image: 'x', registryAuth: 'Y3JlZHM=' } },
+    nextImage: { image: 'y', registryAuth: 'Y3JlZHM=' },
   });
   set.apply(
     message(true, [
@@ -72,6 +73,7 @@ test('forDisk() omits secrets and registry credentials', (t) => {
   const restored = new AssignmentSet();
   restored.apply(saved);
   t.is(restored.tasks()[0]?.spec?.container?.registryAuth, '');
+  t.is(restored.tasks()[0]?.nextImage, undefined);
   t.truthy(restored.view('node', 4789).networks.get('n'));
 });
 

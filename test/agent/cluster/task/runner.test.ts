@@ -89,6 +89,50 @@ test('a task with the desired state READY waits before it starts', async (t) => 
   t.is(states().at(-1), 'running');
 });
 
+test('a running task downloads the image of its successor, and reports the latest request', async (t) => {
+  const { deps, reports, images, runtime } = setUp();
+  const task = wanted();
+  const runner = new TaskRunner(deps, task, undefined);
+  await settle();
+  const pulls: { image: string; signal: AbortSignal; end(error?: Error): void }[] = [];
+  deps.images.ensure = (image, _, signal) =>
+    new Promise((resolve, reject) => {
+      pulls.push({
+        image,
+        signal,
+        end: (error) => (error ? reject(error) : resolve(images.image)),
+      });
+    });
+  const request = async (image: string, requestedAtMs: number) => {
+    runner.update({ ...task, nextImage: { image, registryAuth: '', requestedAtMs } });
+    await settle();
+  };
+  const end = async (index: number, error?: Error) => {
+    pulls[index]?.end(error);
+    await settle();
+    return reports.at(-1)?.nextImage;
+  };
+  await request('web:2', 1);
+  await request('web:2', 1);
+  await request('web:3', 2);
+  t.deepEqual(
+    pulls.map(({ image, signal }) => [image, signal.aborted]),
+    [
+      ['web:2', true],
+      ['web:3', false],
+    ],
+  );
+  t.is(await end(0), undefined);
+  t.like(await end(1, new ShoalError('unavailable', 'no layer')), {
+    requestedAtMs: 2,
+    err: 'no layer',
+  });
+  t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true, err: '' });
+  await request('web:3', 3);
+  t.deepEqual(await end(2), { requestedAtMs: 3, err: '' });
+  t.deepEqual(runtime.log, ['create', 'start']);
+});
+
 test('a task is COMPLETE after exit code 0, and FAILED with the code otherwise', async (t) => {
   for (const [code, oom, state, err] of [
     [0, false, 'complete', ''],

@@ -54,6 +54,15 @@ const taskOn = (node: string, id: string, state: TaskState, image = IMAGE) =>
 const sourcesOf = (store: Store, node = 'n2', task = 't2') =>
   imageSources(store, node, task, new SeededRandom(1));
 
+test("a task that waits for its successor's image gets the sources of that image", (t) => {
+  const nextImage = { image: IMAGE, registryAuth: '', requestedAtMs: 1 };
+  const store = storeWith(
+    { ...taskOn('n2', 't2', TaskState.RUNNING, 'web:0'), nextImage },
+    taskOn('n3', 't3', TaskState.RUNNING),
+  );
+  t.like(sourcesOf(store), { digest: DIGEST, holders: ['10.0.0.3:7947'] });
+});
+
 test('nodes that created a container from the image are sources, and preparing nodes are not', (t) => {
   const store = storeWith(
     taskOn('n2', 't2', TaskState.PREPARING),

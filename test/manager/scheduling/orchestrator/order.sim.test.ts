@@ -326,7 +326,7 @@ async function updateOnThreeNodes(
 
 for (const [name, replicas, fields, expected] of [
   ['two replicas', 2, {}, { most: 4, mostOnNode: 2, periods: 1, spread: [1, 1] }],
-  ['nine replicas', 9, {}, { most: 12, mostOnNode: 4, periods: 2, spread: [3, 3, 3] }],
+  ['nine replicas', 9, {}, { most: 18, mostOnNode: 6, periods: 1, spread: [3, 3, 3] }],
   [
     'an explicit parallelism',
     3,
@@ -337,7 +337,7 @@ for (const [name, replicas, fields, expected] of [
     'a reservation',
     3,
     { task: { resources: { reservations: { memoryBytes: 1 << 24 } } } },
-    { most: 4, mostOnNode: 2, periods: 2, spread: [1, 1, 1] },
+    { most: 6, mostOnNode: 2, periods: 1, spread: [1, 1, 1] },
   ],
 ] satisfies [string, number, Fields, object][]) {
   test(`an update with ${name} runs ${expected.most} tasks at once`, async (t) => {

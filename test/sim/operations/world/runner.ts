@@ -34,6 +34,8 @@ export class Runner {
   /** Whether the running task reports that its host is shutting down. */
   #reportsShutdown = false;
   #timers: Timer[] = [];
+  /** The managers' last request for the image of the task's successor, and its result. */
+  #download: { requestedAtMs: number; err?: string } | undefined;
 
   constructor(
     world: Environment,
@@ -73,6 +75,7 @@ export class Runner {
   /** Applies the version of the task that the leader has sent. */
   update(task: Task): void {
     this.task = task;
+    this.#followDownload();
     if (!isWanted(task.desiredState)) this.stop();
     else if (this.hasProcess) this.#followRequest();
     else if (this.#restart !== undefined) this.resume();
@@ -88,7 +91,10 @@ export class Runner {
     const isSearched = this.#reportsShutdown || (this.#restart !== undefined && runs.keepsFailing);
     const hasFiles = isSearched ? this.#hasFiles() : undefined;
     const progress = runs.restarts - restartsOf(stored) || state - (stored?.state ?? TaskState.NEW);
-    const isSame = healthy === stored?.healthy && hasFiles === stored.hasFiles;
+    const isSame =
+      healthy === stored?.healthy &&
+      hasFiles === stored.hasFiles &&
+      this.#nextImage?.requestedAtMs === stored.nextImage?.requestedAtMs;
     if (progress < 0 || (progress === 0 && isSame)) return undefined;
     // Like the agent, the model keeps a task's reports in order after a step of the clock.
     return this.#status(progress === 0 ? (stored?.atMs ?? 0) : 0, hasFiles);
@@ -164,6 +170,28 @@ export class Runner {
         this.#isPrepared = true;
       }
     });
+  }
+
+  /** A download that ends while the host is disconnected starts again with the next assignment. */
+  #followDownload(): void {
+    const [world, host, { task }] = [this.#world, this.#host, this];
+    const request = task.nextImage;
+    if (request?.requestedAtMs === this.#download?.requestedAtMs) return;
+    const download = request && { requestedAtMs: request.requestedAtMs };
+    this.#download = download;
+    if (request === undefined) return;
+    const { image, requestedAtMs } = request;
+    const delayMs = host.disk.images.has(image) ? world.delayMs() : world.behaviorOf(task).pullMs;
+    world.clock.after(delayMs, () => {
+      if (this.#download !== download) return;
+      const err = () => (host.pull(image) ? '' : `No such image: ${image} (connection refused)`);
+      this.#download = host.isConnected ? { requestedAtMs, err: err() } : undefined;
+      host.wake();
+    });
+  }
+
+  get #nextImage() {
+    return this.#download?.err === undefined ? undefined : this.#download;
   }
 
   #hasVolumes(): boolean {
@@ -264,6 +292,7 @@ export class Runner {
       container: hasContainer ? { containerId: task.id } : undefined,
       keptFiles: this.#world.behaviorOf(task).keptFiles,
       hasFiles,
+      nextImage: this.#nextImage,
       ...(this.#reportsShutdown && messageFields({ code: 'host-shutdown' })),
     });
   }
