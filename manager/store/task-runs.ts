@@ -4,7 +4,7 @@
 import { type Task, TaskState, type TaskStatus } from '../../shared/gen/shoal/v1/objects.ts';
 import { ID_LENGTH } from '../../shared/ids.ts';
 import { awaitsRestart, MAX_EXITS, restartsOf } from '../../shared/model/service/restart-policy.ts';
-import { isTerminal } from '../../shared/model/service/task-state.ts';
+import { isTerminal, isWanted } from '../../shared/model/service/task-state.ts';
 import { shortHash } from '../../shared/text/short-hash.ts';
 import { statusMovesForward } from './task-rules.ts';
 
@@ -26,19 +26,24 @@ export function tasksAfterStatus(task: Task, report: TaskStatus, { index, atMs }
     .slice(-MAX_EXITS)
     .filter((exit) => isTerminal(exit.state))
     .filter((exit) => restartsOf(exit) >= before && restartsOf(exit) < after);
-  // Docker's client orders a slot's tasks by their creation times, so those must differ.
+  // Docker's client orders a slot's tasks by their creation times, so those must differ. A task that was replaced
+  // before its node could report these runs stays older than its replacement.
+  const lastMs = isWanted(task.desiredState) ? atMs : createdAtMs + exits.length;
   const records = exits.map((exit, at) =>
     recordOf(
       {
         ...task,
-        meta: { ...meta, createdAtMs: at === 0 ? createdAtMs : atMs - exits.length + at },
+        meta: { ...meta, createdAtMs: at === 0 ? createdAtMs : lastMs - exits.length + at },
       },
       exit,
     ),
   );
   const delayMs = status.state === TaskState.READY ? (status.restartDelayMs ?? 0) : 0;
   const startNotBeforeMs = delayMs > 0 ? atMs + delayMs : 0;
-  return [...records, { ...task, status, startNotBeforeMs, meta: { ...meta, createdAtMs: atMs } }];
+  return [
+    ...records,
+    { ...task, status, startNotBeforeMs, meta: { ...meta, createdAtMs: lastMs } },
+  ];
 }
 
 function storedForm(task: Task, report: TaskStatus): TaskStatus {

@@ -6,11 +6,20 @@ import { PowerCutHost } from '../power-cuts/host.ts';
 import { IMAGE, until } from './support/cluster.ts';
 
 const host = new PowerCutHost('e2e-rst');
-const containers = { web: '', side: '', peer: '' };
+const containers = { web: '', side: '', peer: '', once: '' };
 type Name = keyof typeof containers;
 
 const exec = (name: Name, script: string) => host.docker(`exec ${containers[name]} sh -c`, script);
 const inspect = (name: Name, format: string) => host.docker('inspect -f', format, containers[name]);
+const deploy = () =>
+  host.shoal(
+    'stack',
+    'deploy',
+    '--resolve-image=never',
+    '-c',
+    join(host.scratch, 'compose.yaml'),
+    'app',
+  );
 
 /** Waits until the managers have a running status of the container's run with this number. */
 async function untilRun(name: Name, restarts: number): Promise<void> {
@@ -63,6 +72,7 @@ test.before(async () => {
           network_mode: 'service:web',
         },
         peer: service('exec sleep 600'),
+        once: { ...service('exec httpd -f -p 80'), restart: 'no' },
       },
       secrets: { key: { file: './key' } },
       configs: { settings: { file: './settings' } },
@@ -70,9 +80,8 @@ test.before(async () => {
   };
   mkdirSync(join(host.scratch, 'site'));
   for (const [name, text] of Object.entries(files)) writeFileSync(join(host.scratch, name), text);
-  const file = join(host.scratch, 'compose.yaml');
-  await host.shoal('stack', 'deploy', '--resolve-image=never', '-c', file, 'app');
-  for (const name of ['web', 'side', 'peer'] as const)
+  await deploy();
+  for (const name of ['web', 'side', 'peer', 'once'] as const)
     containers[name] = await host.docker(`ps -q -f name=app_${name}`);
 });
 test.after.always(() => host.down());
@@ -110,6 +119,21 @@ test.serial('a failed health check and "docker restart" start the same container
   const unhealthy = /^(\w+)"task: unhealthy/m.exec(history)?.[1] ?? history;
   t.is(await host.docker('service logs --raw --tail 1', unhealthy), 'run 2');
   t.is(await host.docker('service logs --raw app_web'), 'run 1\nrun 2\nrun 3\nrun 4');
+});
+
+test.serial('a task that its restart policy has left stopped passes its files on', async (t) => {
+  const restart = () => host.shoal('restart', '--stack', 'app', 'once');
+  await exec('once', 'mkdir /store && echo rows >/store/db && rm /bin/vi');
+  for (const startAgain of [restart, deploy]) {
+    await host.docker(`kill ${containers.once}`);
+    const wanted = 'service ps -q -f desired-state=running app_once';
+    await until('the end of the task', async () => (await host.docker(wanted)) === '');
+    await startAgain();
+    containers.once = await host.docker('ps -q -f name=app_once');
+    t.is(await exec('once', 'cat /store/db; test -e /bin/vi || echo gone'), 'rows\ngone');
+  }
+  const recreate = host.shoal('restart', '--recreate', '--stack', 'app', 'once');
+  await t.throwsAsync(recreate, { message: /\/store/ });
 });
 
 test.serial('a power loss keeps the files, and the secrets and shipped files return', async (t) => {

@@ -253,7 +253,11 @@ export class EngineHost {
   readonly files = new PlayedFiles({
     runtime: this.runtime,
     tool: new FileTool('/missing'),
-    layers: { directories: async () => [], user: async () => ({ uid: 0, gid: 0 }) },
+    layers: {
+      copyWritable: async () => undefined,
+      directories: async () => [],
+      user: async () => ({ uid: 0, gid: 0 }),
+    },
   });
   readonly volumeClaims = new VolumeClaims();
   readonly store = new Store({});

@@ -174,7 +174,9 @@ export class TaskRunner {
    * may still send the task new connections. A stop then waits, for a limited time, for an update that clears it.
    */
   update(task: Task, drainWaitsFor?: string): void {
+    const isGivenUp = task.wasGivenUp && !this.#task.wasGivenUp;
     this.#task = task;
+    if (isGivenUp && this.#state.phase === 'retained') void this.#reportLeftFiles();
     this.#drain.set(drainWaitsFor);
     this.#process?.taskChanged();
     if (this.isStarted) void this.#container.updatePriority();
@@ -353,10 +355,12 @@ export class TaskRunner {
 
   /** Reports the files of a task that the managers have replaced without a command. */
   async #reportLeftFiles(): Promise<void> {
-    const last = this.#lastReport?.status;
-    if (!this.#task.wasGivenUp || last === undefined || this.#container.id === undefined) return;
-    if (await this.#searchFiles(this.#removal.signal))
-      this.#deps.report(this.#task.id, { ...last, hasFiles: true });
+    const last = this.#lastReport?.status ?? this.#task.status;
+    if (!this.#task.wasGivenUp || !last || last.hasFiles || this.#container.id === undefined)
+      return;
+    if (!(await this.#searchFiles(this.#removal.signal))) return;
+    this.#runs.keepFiles();
+    this.#deps.report(this.#task.id, { ...last, hasFiles: true });
   }
 
   /** A task that has never been ready has written nothing that a new container would not write again. */
@@ -405,6 +409,7 @@ export class TaskRunner {
         this.#hasFiles = undefined;
         return DONE;
       case 'starting': {
+        this.#runs.inherit(container.inheritedReadyAtMs);
         await this.#runs.save();
         const { pid, startedAtMs } = await container.start(
           required(container.id),

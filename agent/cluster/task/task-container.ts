@@ -175,6 +175,10 @@ export class TaskContainer {
     return this.#files.kept;
   }
 
+  get inheritedReadyAtMs(): number | undefined {
+    return this.#files.inheritedReadyAtMs;
+  }
+
   get hostname(): string | undefined {
     return this.#hostname;
   }
@@ -257,6 +261,7 @@ export class TaskContainer {
       await steps.during('creating the container', (note) =>
         this.#retry(() => deps.runtime.create(config, image, contents, signal), note),
       );
+      await this.#files.inherit(config, steps);
     } catch (error) {
       // No container refers to these volumes, so the removal of the task would not find them.
       if (anonymous.length > 0) await this.#removeUnused(anonymous);
@@ -382,6 +387,8 @@ export class TaskContainer {
     const config = this.#adopted;
     if (config === undefined) return;
     await this.#retry(() => this.#attach(config, this.#stop));
+    const steps = new Preparation(this.#deps.clock, () => undefined);
+    await this.#files.inherit(config, steps).finally(() => steps.end());
     await this.waitForVolumes(config.id);
   }
 

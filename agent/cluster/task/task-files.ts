@@ -8,6 +8,7 @@ import {
   type HostFacts,
   specOf,
 } from '../../containers/common/task-template.ts';
+import { survivesReboot } from '../../containers/runtime/record.ts';
 import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
 import type { ShippedFiles } from '../../containers/shipped/types.ts';
 import type { DriverSecrets } from './driver-secrets.ts';
@@ -19,6 +20,8 @@ export type TaskFilesDeps = Readonly<{
   runtime: Runtime;
   /** Unpacks the files that a stack ships in secrets. */
   shipped?: ShippedFiles;
+  /** Copies the files that an exited container has written to a new container. */
+  copyFiles?(fromId: string, toId: string, signal: AbortSignal): Promise<void>;
   host: HostFacts;
   secret(id: string): Secret | undefined;
   config(id: string): Config | undefined;
@@ -30,7 +33,7 @@ export type TaskFilesDeps = Readonly<{
 /** How long the restart after a crash waits for the secrets of drivers. */
 const REFRESH_MS = 2_000;
 
-/** Provides the secrets, configs and shipped files of one task's container. */
+/** Provides the secrets, configs, shipped files and inherited files of one task's container. */
 export class TaskFiles {
   readonly #deps: TaskFilesDeps;
   readonly #task: () => Task;
@@ -39,6 +42,8 @@ export class TaskFiles {
   #secretsVersion: number;
   /** The files of writable binds that lack the task's version because of a conflict. */
   kept: readonly KeptFile[] = [];
+  /** When the task whose files this one has inherited first became ready. Files that changed after it count as data. */
+  inheritedReadyAtMs: number | undefined;
 
   constructor(deps: TaskFilesDeps, task: () => Task, stop: AbortSignal) {
     this.#deps = deps;
@@ -89,6 +94,18 @@ export class TaskFiles {
     );
     this.kept = kept;
     return { config: { ...packed, files, mounts: [...packed.mounts, ...mounts] }, contents };
+  }
+
+  /** Copies the files of the container in `Task.files_of`, unless a user has removed it or it has another image. */
+  async inherit({ id, imageId }: ContainerConfig, steps: Preparation): Promise<void> {
+    const { runtime, copyFiles } = this.#deps;
+    const { filesOf } = this.#task();
+    const ended = filesOf === undefined ? undefined : (await runtime.get(filesOf))?.config;
+    if (ended?.imageId !== imageId || !survivesReboot(ended)) return;
+    await steps.during('copying the files of the previous container', async () =>
+      copyFiles?.(ended.id, id, this.#stop),
+    );
+    this.inheritedReadyAtMs = ended.runs?.firstReadyAtMs;
   }
 
   /** Writes the secrets and unpacks the shipped files that a reboot has deleted. */

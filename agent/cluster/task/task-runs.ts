@@ -131,6 +131,16 @@ export class TaskRuns {
     if (this.#record.firstStartedAtMs === 0) this.#update({ firstStartedAtMs: startedAtMs });
   }
 
+  /** Records when the task whose files the container has inherited first became ready. */
+  inherit(firstReadyAtMs: number | undefined): void {
+    if (firstReadyAtMs !== undefined) this.#update({ firstReadyAtMs });
+  }
+
+  /** Protects the container of a task that was replaced without a command from `docker container prune`. */
+  keepFiles(): void {
+    this.#update({ hasLeftFiles: true });
+  }
+
   becameReady(): void {
     if (this.#current) this.#current.wasReady = true;
     if (this.#record.firstReadyAtMs === undefined)

@@ -31,7 +31,7 @@ export type ContainerFilesOptions = Readonly<{
   isUnwritten?: ((volume: string) => Promise<boolean>) | undefined;
   runtime: Pick<Runtime, 'get' | 'withRoot'>;
   tool: FileTool;
-  layers: Pick<ContainerLayers, 'directories' | 'user'>;
+  layers: Pick<ContainerLayers, 'directories' | 'user' | 'copyWritable'>;
 }>;
 
 /** Options for extracting an archive. */
@@ -114,6 +114,11 @@ export class ContainerFiles {
     // A container that has just stopped is reported when the exec starts.
     if (pid)
       resolveUser(user, config.groups, await runningUserFiles(this.#tool, config, pid, signal));
+  }
+
+  /** Gives a container that has never run the files of an exited container of the same image. It can be repeated. */
+  async copyWritten(fromId: string, toId: string, signal: AbortSignal): Promise<void> {
+    await this.#layers.copyWritable(fromId, toId, signal);
   }
 
   /** Returns the container's changes relative to its image, with parents before their children. */

@@ -28,6 +28,8 @@ export type RunRecord = Readonly<{
   releasedHold?: number;
   /** Set once the task has reported a terminal state. `exhausted` means that it had no attempts left. */
   end?: 'final' | 'exhausted';
+  /** Set if the task was replaced without a command, and the managers keep it for the files in its container. */
+  hasLeftFiles?: true;
 }>;
 
 type Recorded = Readonly<{

@@ -7,6 +7,7 @@ import { leftFilesUntilMs } from '../../model/services/left-files.ts';
 import { isAwaitedWriter } from '../../safety/writers.ts';
 import { nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
+import { isInherited } from './ended-files.ts';
 import { superviseGap } from './gap.ts';
 import { awaitedUntilMs } from './partition.ts';
 import { holdsVolume } from './volumes.ts';
@@ -65,7 +66,7 @@ export function reapSlot(
       isTerminal(observed(entry)) && !isWanted(entry.task.desiredState) && !isResult(draft, entry);
     const keptUntilMs = surplus ? leftFilesUntilMs(entry.task, context.cluster.adjust) : 0;
     if (keptUntilMs > context.nowMs) draft.wakeAt(keptUntilMs);
-    else if (neverRan || (surplus && ended)) draft.remove(entry);
+    else if (neverRan || (surplus && ended && !isInherited(slot, entry.task))) draft.remove(entry);
   }
 }
 

@@ -8,6 +8,7 @@ import { reconcileCron } from './cron-jobs.ts';
 import { leavingCheck } from './departure.ts';
 import { DirtyCheck } from './dirty.ts';
 import { ServiceDraft } from './draft.ts';
+import { inheritFiles } from './ended-files.ts';
 import { recordMayFinish } from './finish.ts';
 import { finishSlot, requireResponse } from './handover.ts';
 import { recordRestartMode } from './in-place.ts';
@@ -73,7 +74,10 @@ export function reconcileService(
   } else {
     stepJob(draft, service, context);
   }
-  if (service !== undefined) recordRestartMode(draft, service, cluster.view);
+  if (service !== undefined) {
+    inheritFiles(draft, service, context);
+    recordRestartMode(draft, service, cluster.view);
+  }
   stepPreStart(draft, context);
   superviseOneOffs(draft, context);
   reapSlot(draft, draft.steps, context, false);

@@ -67,7 +67,7 @@ function prunePredicate(filters: Filters, nowMs: number): PrunePredicate {
     !refused.some((one) => labelsMatch(one, labels));
 }
 
-/** Removes stopped containers. A task's container in the `created` state is kept, because it is about to start. */
+/** Removes stopped containers. A task's container is kept if it is about to start, or has files that were left behind. */
 async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
   const { runtime, clock } = deps;
   const isWanted = prunePredicate(parseFilters(call.query, COMMON_FILTERS), clock.now());
@@ -78,6 +78,7 @@ async function pruneContainers(deps: Deps, call: Call): Promise<Reply> {
     const isOver = state.status === 'exited' || state.status === 'dead' || isNew;
     if (!isOver || deps.lifecycle.isRestarting(config.id) || awaitsNextRun({ config, state }))
       continue;
+    if (config.runs?.hasLeftFiles) continue;
     // Its removal would wait for the creation or the start, and those can wait for a hung file system.
     const isBusy = deps.standalone.isIncomplete(config.id) || deps.lifecycle.isStarting(config.id);
     if (isBusy || !isWanted(config.labels, config.createdAtMs)) continue;

@@ -115,7 +115,7 @@ export type HostParts = Readonly<{
   slotVolumes: SlotVolumes;
   unwrittenVolumes: UnwrittenVolumes;
   hostContents: Pick<HostContents, 'follow'>;
-  files: Pick<ContainerFiles, 'written'>;
+  files: Pick<ContainerFiles, 'written' | 'copyWritten'>;
   events: EventBus;
   disk: DiskMonitor;
   capacity: CapacityMonitor;
@@ -223,6 +223,7 @@ export function createTaskRuntime(
         log.debug('cannot reset the connections of a task', { path, error: messageOf(error) });
         return false;
       }),
+    copyFiles: (fromId, toId, signal) => parts.files.copyWritten(fromId, toId, signal),
     hasFiles: async (id, readyAtMs, signal) => {
       const found = await parts.files.written(id, signal, readyAtMs).catch((error: unknown) => {
         log.debug('cannot search a container', { id, error: messageOf(error) });

@@ -1,11 +1,14 @@
 import { ShoalError } from '../../../../shared/errors.ts';
 import { ContainersService } from '../../../../shared/gen/containerd/containers.ts';
 import { SnapshotsService } from '../../../../shared/gen/containerd/snapshots.ts';
+import { runProgram } from '../../../../shared/io/run-program.ts';
 import type { ContainerdClient } from '../../../host/containerd/io/containerd.ts';
 import { layerDirectories } from '../../../host/containerd/io/snapshot-files.ts';
 import type { OciSpec } from '../../runtime/spec/oci.ts';
 
-/** Looks up a container's layers and user in containerd. */
+const COPY_TIMEOUT_MS = 3_600_000;
+
+/** Accesses a container's layers and user in containerd. */
 export class ContainerLayers {
   readonly #client: ContainerdClient;
   readonly #snapshotter: string;
@@ -19,6 +22,21 @@ export class ContainerLayers {
   async directories(id: string): Promise<readonly string[]> {
     const request = { snapshotter: this.#snapshotter, key: id };
     return layerDirectories((await this.#client.call(SnapshotsService.mounts, request)).mounts);
+  }
+
+  /** Copies a container's writable layer into that of another, with the whiteouts and attributes of the overlay file system. */
+  async copyWritable(fromId: string, toId: string, signal: AbortSignal): Promise<void> {
+    const [[from], [to]] = await Promise.all([this.directories(fromId), this.directories(toId)]);
+    if (from === undefined || to === undefined)
+      throw new ShoalError('internal', 'a container has no writable layer');
+    const flags = ['-aT', '--preserve=xattr', '--reflink=auto', '--remove-destination'];
+    const options = { signal, timeoutMs: COPY_TIMEOUT_MS };
+    const { status, stderr } = await runProgram('cp', [...flags, from, to], options);
+    if (status !== 0)
+      throw new ShoalError(
+        'failed-precondition',
+        `cannot copy the files of container ${fromId}: ${stderr.trim()}`,
+      );
   }
 
   /** Returns the user and group of the container's main process. */

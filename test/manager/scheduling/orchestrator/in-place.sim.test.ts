@@ -291,3 +291,23 @@ test('a replaced task stays in the history for a day if its node returns with it
   await cluster.run(100);
   t.deepEqual([store.get('task', lost.id), problemOf()], [undefined, {}]);
 });
+
+for (const [title, isNodeDown] of [
+  ['starts with its files on its node', false],
+  ['leaves its files behind if its node is down', true],
+] as const)
+  test(`the restart of a task that has ended ${title}`, async (t) => {
+    const task = taskSpecFixture({ restart: { condition: 'none' } });
+    const { cluster, store, first, report, restart } = await start(t, { task });
+    const ended = first();
+    await report(ended, { state: FAILED, container: { containerId: 'c1', pid: 0, exitCode: 1 } });
+    await cluster.run(1_000);
+    if (isNodeDown) await cluster.down(ended.nodeId);
+    await restart();
+    await cluster.run(10_000);
+    const { nodeId, filesOf, status } = first();
+    t.deepEqual(
+      [status?.state, nodeId === ended.nodeId, filesOf, store.get('task', ended.id)?.wasGivenUp],
+      isNodeDown ? [RUNNING, false, undefined, true] : [RUNNING, true, 'c1', undefined],
+    );
+  });
