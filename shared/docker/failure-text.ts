@@ -51,8 +51,8 @@ export function outcomeText(slot: FailedSlotJson, now: string): string {
 }
 
 const OUTCOMES: Readonly<Record<string, string>> = {
-  starting: 'a replacement is starting',
-  running: 'a replacement is running',
+  starting: 'the replica is starting again',
+  running: 'the replica is running again',
   kept: 'the previous task keeps running',
   completed: 'a replacement has completed',
   stopped: 'no replacement is needed',

@@ -48,7 +48,7 @@ const TABLE = {
     condition:
       "The service's tasks are crashing. Shoal reports the problem if a task fails within a minute of its start, if a replica fails three times in five minutes, or if the restart policy allows no further restart. The problem ends when the replacement tasks have run twice as long as the failed tasks did, but for at least one minute and at most five minutes. After you change the service, that minimum is 5 s instead of one minute. The problem is critical if every replica fails repeatedly or is no longer restarted. It does not become critical for a service that has no ports or routes and whose tasks exit with 0. While a new service is being deployed for the first time, its crashes have only the severity info, unless that deployment fails.",
     delayMs: 0,
-    remedy: `${EXPLAIN} for the last log lines, fix the cause and deploy again`,
+    remedy: `${EXPLAIN} for the last log lines, fix the cause and deploy again. If a stale file in the container is the cause, add --recreate to "shoal restart"`,
   },
   'task-pending': {
     subject: 'service',

@@ -300,13 +300,14 @@ export class TaskRunner {
       this.#process = undefined;
       this.#isRestart = false;
       this.#restartRequest = new AbortController();
-    } else this.#report(last);
+    } else this.#report(this.#task.restartsInPlace ? finalExit(last, cause) : last);
   }
 
   #causeOf(last: Report, event: RunnerEvent): RunEnd['cause'] {
     if (event.kind !== 'exited') return 'failure';
     if (this.#isRestart || this.#restartRequest.signal.aborted || this.#runs.mustStop)
       return 'request';
+    if (this.#process?.hasLostNetwork) return 'request';
     const { exitCode, isHostShutdown } = event.outcome;
     const isPowerLoss = this.#container.isFromEarlierBoot && exitCode === LOST_EXIT_CODE;
     if (isHostShutdown || isPowerLoss) return 'host';
@@ -638,6 +639,12 @@ function exitOfRun(last: Report, cause: RunEnd['cause']): Report {
   if (cause === 'host') return { ...stopped, message: { code: 'host-shutdown' } };
   const isRequested = cause === 'request' && last.state === TaskState.FAILED;
   return isRequested ? { ...stopped, message: 'restarted' } : last;
+}
+
+/** Names the power loss that has ended a task, because its exit code suggests a kill. */
+function finalExit(last: Report, cause: RunEnd['cause']): Report {
+  if (cause !== 'host' || last.error?.code !== 'exited') return last;
+  return { ...last, error: { ...last.error, error: 'its host went down' } };
 }
 
 function failedResult(error: unknown): Result {

@@ -107,11 +107,22 @@ export function savedRoutesProblem(
   items: Iterable<AssignmentChange>,
   own: OwnItemsSummary | undefined,
 ): string | undefined {
-  const waiting = waitingServices(items, own);
+  const all = [...items];
+  const waiting = waitingServices(all, own);
   if (waiting.size > 0)
     return `routes of ${listOf([...waiting])} wait for a leader, because this node does not save certificates, password hashes and header values`;
-  if (own === undefined || own.expiredHosts.length === 0) return undefined;
+  if (own === undefined)
+    return all.some(hasHosts)
+      ? 'routes are served only over HTTP until a leader returns, because this node does not save certificates'
+      : undefined;
+  if (own.expiredHosts.length === 0) return undefined;
   return `the certificate of ${listOf(own.expiredHosts)} has expired, and only a leader can renew it: restore the quorum of the managers`;
+}
+
+function hasHosts({ item }: AssignmentChange): boolean {
+  return (
+    item?.item?.$case === 'routes' && item.item.value.routes.some(({ hosts }) => hosts.length > 0)
+  );
 }
 
 function listOf(names: readonly string[]): string {

@@ -94,6 +94,8 @@ const UNHEALTHY_DRAIN_MS = 300;
 
 /** Monitors, drains and stops the main process of a task's container. */
 export class TaskProcess {
+  /** Whether the process is stopped because the task whose network it shares has stopped. */
+  hasLostNetwork = false;
   readonly #deps: TaskProcessDeps;
   readonly #options: TaskProcessOptions;
   readonly #exited = new AbortController();
@@ -444,6 +446,7 @@ export class TaskProcess {
       if (signal.aborted) return never;
       if (!isShoalError(error, 'not-found')) throw error;
     }
+    this.hasLostNetwork = true;
     return {
       kind: 'unhealthy',
       output: `the task of ${service} whose network it shares has stopped`,

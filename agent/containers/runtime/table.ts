@@ -32,8 +32,12 @@ export type TableOptions = Readonly<{
 const RECONNECT = { firstMs: 50, lastMs: 2_000 };
 const ORPHANS_AFTER_MS = [0, 2_000];
 const OOM_RECHECK_MS = 500;
-/** An exit within this time after an OOM kill is attributed to the kill, as when a shell reports its child's failure. */
-const OOM_EXIT_MS = 30_000;
+/**
+ * An exit within this time after an OOM kill is attributed to the kill. A shell passes on the status of its killed child,
+ * also after a cleanup. Any other status is evidence only if it follows at once.
+ */
+const OOM_EXIT_MS = { killed: 30_000, other: 3_000 };
+const KILLED_EXIT_CODE = 137;
 const REFRESH_RETRY_MS = 2_000;
 const KILLED = 128 + 9;
 /** Exit codes that containerd reports for a task whose shim has died. */
@@ -204,9 +208,10 @@ export class ContainerTable {
     this.#events.emit({ kind: 'oom', id: entry.config.id, config: entry.config, kill });
   }
 
-  #oomCauseOf({ lastOomKill, oomKills }: Entry): OomCause | undefined {
+  #oomCauseOf({ lastOomKill, oomKills }: Entry, exitCode: number): OomCause | undefined {
     const ageMs = this.#options.clock.monotonicMs() - (lastOomKill?.atMs ?? 0);
-    if (lastOomKill !== undefined && ageMs < OOM_EXIT_MS) return lastOomKill.cause;
+    const limitMs = OOM_EXIT_MS[exitCode === KILLED_EXIT_CODE ? 'killed' : 'other'];
+    if (lastOomKill !== undefined && ageMs < limitMs) return lastOomKill.cause;
     return oomKills > 0 ? 'earlier' : undefined;
   }
 
@@ -480,7 +485,7 @@ export class ContainerTable {
     if (error !== '') this.#options.log.warn(error, { id, exitCode });
     this.#readOomKills(entry);
     const oomKilled = entry.oomSeen;
-    const oomCause = this.#oomCauseOf(entry);
+    const oomCause = this.#oomCauseOf(entry, exitCode);
     const startedAtMs = entry.life.startedAtMs || atMs;
     const status = {
       ...entry.life,

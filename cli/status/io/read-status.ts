@@ -29,7 +29,11 @@ export async function readStatus(engine: Reader): Promise<StatusFacts> {
     if (local?.DisconnectedAt === undefined) throw error;
     return hostOnlyFacts(local, local.DisconnectedAt);
   }
-  return facts.isCurrent ? facts : { ...facts, local: await readLocalTasks(engine) };
+  if (facts.isCurrent) return facts;
+  const local = await readLocalTasks(engine);
+  // Without a leader, this host is the only one that is known to be up.
+  const nodeAddress = facts.nodes.find(({ ID }) => ID === local?.Node.ID)?.Status.Addr;
+  return { ...facts, local, urlBase: { ...facts.urlBase, nodeAddress } };
 }
 
 /** Returns undefined if the host is locked or in no cluster, or if its version lacks the route. */

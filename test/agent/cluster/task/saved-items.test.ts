@@ -76,7 +76,8 @@ test('an older replica completes only unchanged routes, and a newer one replaces
 
 test('an HTTPS route without its certificate, and an expired certificate, are reported', (t) => {
   const items = (redirect: boolean) => [routes('a', false, [{ ...common, redirect }])];
-  t.is(savedRoutesProblem(items(false), undefined), undefined);
+  t.regex(savedRoutesProblem(items(false), undefined) ?? '', /only over HTTP/);
+  t.is(savedRoutesProblem(items(false), summary(5)), undefined);
   t.regex(savedRoutesProblem(items(true), undefined) ?? '', /wait for a leader/);
   t.is(savedRoutesProblem(items(true), summary(5)), undefined);
   t.regex(savedRoutesProblem(items(true), summary(5, ['a.test'])) ?? '', /a\.test has expired/);

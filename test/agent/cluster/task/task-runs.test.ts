@@ -214,6 +214,16 @@ test('after a power loss, a task waits for its admission and for its secrets', a
   t.is((await runtime.get(ID))?.config.bootId, 'second');
 });
 
+test('a task that is not restarted names the power loss that has ended it', async (t) => {
+  const spec = { container: { image: 'web:1' }, restart: { condition: 'none' } };
+  const { adopt, reports } = await running({ spec });
+  await adopt({ bootId: 'second' }, 137);
+  t.like(reports.at(-1), {
+    state: TaskState.FAILED,
+    err: 'task: non-zero exit (137): its host went down',
+  });
+});
+
 test('a container that a power loss can have damaged is not restarted', async (t) => {
   const { adopt, reports, runtime } = await running({ restartsInPlace: false });
   await adopt({ bootId: 'second' }, 137, { restartsInPlace: true });
