@@ -6975,7 +6975,7 @@ paths:
             format: int64
         - name: keepContainers
           in: query
-          description: If the update changes only `ForceUpdate`, tasks with the Compose life cycle restart in their containers.
+          description: If the update changes only `ForceUpdate`, tasks with the Compose life cycle restart in their containers. Without the parameter, they are replaced, and only a task that has ended passes on its files. With `false`, no task does.
           required: false
           schema:
             type: boolean

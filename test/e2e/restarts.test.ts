@@ -129,16 +129,23 @@ test.serial('a failed health check and "docker restart" start the same container
 test.serial('a task that its restart policy has left stopped passes its files on', async (t) => {
   const restart = () => host.shoal('restart', '--stack', 'app', 'once');
   await exec('once', 'mkdir /store && echo rows >/store/db && rm /bin/vi');
-  for (const startAgain of [restart, deploy]) {
+  const end = async () => {
     await host.docker(`kill ${containers.once}`);
     const wanted = 'service ps -q -f desired-state=running app_once';
     await until('the end of the task', async () => (await host.docker(wanted)) === '');
+  };
+  for (const startAgain of [restart, deploy]) {
+    await end();
     await startAgain();
     containers.once = await host.docker('ps -q -f name=app_once');
     t.is(await exec('once', 'cat /store/db; test -e /bin/vi || echo gone'), 'rows\ngone');
   }
   const recreate = host.shoal('restart', '--recreate', '--stack', 'app', 'once');
   await t.throwsAsync(recreate, { message: /\/store/ });
+  await end();
+  await host.shoal('restart', '--recreate', '--yes', '--stack', 'app', 'once');
+  containers.once = await host.docker('ps -q -f name=app_once');
+  t.is(await exec('once', 'test -e /store || echo new'), 'new');
 });
 
 test.serial('a power loss keeps the files, and the secrets and shipped files return', async (t) => {

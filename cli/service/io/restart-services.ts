@@ -34,7 +34,7 @@ export async function restartServices(
   all.forEach(checkRestart);
   const specs = all.map(({ Spec }) => Spec);
   const { replaced, query } = recreate
-    ? { replaced: specs, query: '' }
+    ? { replaced: specs, query: '&keepContainers=0' }
     : await repeat(() => readRestartMode(engine, specs), { signal: engine.signal });
   await confirmLosses(engine, { yes }, replaced);
   const waiting = new Set(all);

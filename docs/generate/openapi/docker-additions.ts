@@ -233,7 +233,7 @@ export const DOCKER_ADDITIONS: Section = {
       query: {
         version: VERSION,
         'keepContainers?': boolean(
-          'If the update changes only `ForceUpdate`, tasks with the Compose life cycle restart in their containers.',
+          'If the update changes only `ForceUpdate`, tasks with the Compose life cycle restart in their containers. Without the parameter, they are replaced, and only a task that has ended passes on its files. With `false`, no task does.',
         ),
       },
       body: { schema: ref('ServiceSpec') },

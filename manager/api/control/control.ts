@@ -305,7 +305,7 @@ export class Control {
           removeAutoscale,
           confinesLogin,
           inScope,
-          keepsContainers: request.keepContainers === true,
+          keepsContainers: request.keepContainers,
         };
         let before: ServiceSpec | undefined;
         const update = () => {

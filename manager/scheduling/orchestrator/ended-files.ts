@@ -1,4 +1,5 @@
-// Passes the files of a task that its restart policy has left stopped to the task that a restart creates.
+// Passes the files of a task that its restart policy has left stopped to the task that a forced update creates.
+
 import {
   NodeAvailability,
   type Service,
@@ -6,20 +7,22 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
+import { taskReason } from '../../../shared/reasons/read.ts';
 import { supports } from '../../../shared/version-gates/support.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { hasStarted } from '../../model/volumes/locations/volume-set.ts';
-import { nodeOf, type ServiceContext } from './context.ts';
+import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { evictionReasonOf } from './eviction-reason.ts';
 import { withVersionOf } from './in-place.ts';
+import { exitedOnItsOwn } from './restart.ts';
 
 /**
- * Assigns each task that this round has created for a restart to the node of the slot's ended task, and sets its `files_of`.
+ * Assigns each task that this round has created for a forced update to the node of the slot's ended task, and sets its `files_of`.
  * If that node cannot run it, the ended task's files are reported as left behind.
  */
 export function inheritFiles(draft: ServiceDraft, service: Service, context: ServiceContext): void {
-  if (service.restartSpecVersion !== service.specVersion) return;
+  if (service.recreateSpecVersion === service.specVersion) return;
   for (const slot of draft.slots.values()) {
     const created = slot.wanted.find(({ stored }) => stored === undefined);
     const ended = created && endedIn(slot, service, context);
@@ -40,15 +43,15 @@ export function isInherited(slot: Slot, { status }: Task): boolean {
   );
 }
 
-/** Returns the slot's last task that has run, if it has ended before the restart and lacks nothing but the restart. */
+/** Returns the slot's last task that has run, if the managers have not stopped it and it lacks only a forced update. */
 function endedIn(slot: Slot, service: Service, context: ServiceContext): Entry | undefined {
   const entry = slot.entries.find(({ task }) => task.exitOf === undefined && hasStarted(task));
-  if (entry === undefined || entry.removed || !isTerminal(observed(entry))) return undefined;
+  if (entry === undefined || entry.removed) return undefined;
   const { task } = entry;
-  if (!task.restartsInPlace || task.wasGivenUp || task.specVersion === service.specVersion)
-    return undefined;
-  const restarted = withVersionOf(service, task, task.specVersion);
-  return context.dirty.isDirty(restarted, nodeOf(context, task)) ? undefined : entry;
+  if (!task.restartsInPlace || task.wasGivenUp || !isTerminal(observed(entry))) return undefined;
+  if (!exitedOnItsOwn(task) && taskReason(task.status)?.code !== 'host-shutdown') return undefined;
+  const forced = withVersionOf(service, task, task.specVersion);
+  return isDirty(context, task) && !isDirty(context, forced) ? entry : undefined;
 }
 
 function canStay(service: Service, task: Task, context: ServiceContext): boolean {

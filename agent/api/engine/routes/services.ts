@@ -313,7 +313,9 @@ async function updateBy(deps: Deps, call: Call) {
     rollback: rollback === 'previous',
     registryAuthFrom: call.query.get('registryAuthFrom') ?? '',
     removeAutoscale: fieldOf(body, 'autoscale') === null,
-    keepContainers: isTrue(call.query.get('keepContainers')) || undefined,
+    keepContainers: call.query.has('keepContainers')
+      ? isTrue(call.query.get('keepContainers'))
+      : undefined,
   };
   return { given, before, request, warnings };
 }

@@ -23,7 +23,7 @@ import {
   withReplicas,
 } from '../../../../shared/model/service/replicas.ts';
 import { canaryRulesOf } from '../../../../shared/model/service/rollout-labels.ts';
-import { isTerminal, isWanted } from '../../../../shared/model/service/task-state.ts';
+import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { isScratchTarget, storageOf } from '../../../../shared/model/volume/classify.ts';
 import { isAnonymousVolumeName } from '../../../../shared/model/volume/derived-volumes.ts';
 import {
@@ -45,7 +45,7 @@ import { rollbackSpec } from '../../../model/services/earlier-spec.ts';
 import { progressAfter, progressAfterUpdate } from '../../../model/services/pre-start.ts';
 import { replicaTasks } from '../../../model/services/replica-tasks.ts';
 import { restartsOnNode } from '../../../model/services/restart-request.ts';
-import { replacesTasks, sameTaskSpec } from '../../../model/services/spec-change.ts';
+import { replacesTasks } from '../../../model/services/spec-change.ts';
 import { checkFeature, checkVersionGates } from '../../../model/version-gates.ts';
 import { hasDatabaseFiles } from '../../../safety/database-servers.ts';
 import { permittedSpec, type SpecChange } from '../../../safety/start.ts';
@@ -87,7 +87,7 @@ export type ServiceUpdateOptions = Readonly<{
   /** If true, a failed update is tried again even if only the replica count changes, and a port can lose its host address. */
   isDeployment?: boolean;
   /** If true, a forced update restarts the tasks that can keep their containers. */
-  keepsContainers?: boolean;
+  keepsContainers?: boolean | undefined;
   inScope?: InScope;
 }>;
 
@@ -194,7 +194,7 @@ export async function updateService(
   );
   if (options.keepsContainers) checkFeature(store, 'restart-in-place');
   const isRestart =
-    (options.keepsContainers || (options.isDeployment && isRerun(store, stored, counted.spec))) &&
+    options.keepsContainers &&
     restartsOnNode(store, changed) &&
     stored.spec !== undefined &&
     isForcedUpdate(stored.spec, counted.spec);
@@ -207,6 +207,8 @@ export async function updateService(
             ...changed,
             // The tasks are replaced now. A service without this marker keeps its tasks in place.
             automaticRebalancing: true,
+            ...(options.keepsContainers === false &&
+              restartsOnNode(store, changed) && { recreateSpecVersion: changed.specVersion }),
             workingVersion: workingVersionOf(store, stored, clock.now()),
           };
   // Jobs have no rolling updates.
@@ -217,15 +219,6 @@ export async function updateService(
   const cause = causeOf(options.isDeployment || isDeploymentCheck);
   await writer.write([...required, ...withTrialTask(store, stored, updated, cause)], signal);
   return stored.id;
-}
-
-/** Reports whether a change only starts a service again whose restart policy has left all of its tasks stopped. */
-function isRerun(store: ReadView, stored: Service, { task }: ServiceSpec): boolean {
-  const { forceUpdate = 0, largeIntegers } = stored.spec?.task ?? {};
-  return (
-    sameTaskSpec(stored.spec?.task, task && { ...task, forceUpdate, largeIntegers }) &&
-    replicaTasks(store, stored.id).every(({ desiredState }) => !isWanted(desiredState))
-  );
 }
 
 /**

@@ -566,7 +566,10 @@ export interface UpdateRequest {
   volumeAction?:
     | VolumeAction
     | undefined;
-  /** For services. If true, a forced update restarts the tasks that can keep their containers, instead of replacing them. */
+  /**
+   * For services. If true, a forced update restarts the tasks that can keep their containers, instead of replacing them.
+   * If false, the successor of a task that has ended does not get its files either.
+   */
   keepContainers?: boolean | undefined;
 }
 

@@ -518,7 +518,7 @@ export interface Task {
   wasGivenUp?:
     | boolean
     | undefined;
-  /** The id of the container whose files the task starts with. Set if a restart finds that the slot's task has ended. */
+  /** The id of the container whose files the task starts with. Set if a forced update finds that the slot's task has ended. */
   filesOf?:
     | string
     | undefined;
@@ -1097,7 +1097,11 @@ export interface Service {
     | KeptMounts
     | undefined;
   /** The update to this `spec_version` restarts tasks in their containers, if they lack only its `force_update`. */
-  restartSpecVersion?: number | undefined;
+  restartSpecVersion?:
+    | number
+    | undefined;
+  /** The update to this `spec_version` passes on no files of ended tasks. */
+  recreateSpecVersion?: number | undefined;
 }
 
 /**
@@ -10269,6 +10273,7 @@ function createBaseService(): Service {
     scopedHosts: undefined,
     keptMounts: undefined,
     restartSpecVersion: undefined,
+    recreateSpecVersion: undefined,
   };
 }
 
@@ -10354,6 +10359,9 @@ export const Service: MessageFns<Service> = {
     }
     if (message.restartSpecVersion !== undefined) {
       writer.uint32(504).int64(message.restartSpecVersion);
+    }
+    if (message.recreateSpecVersion !== undefined) {
+      writer.uint32(512).int64(message.recreateSpecVersion);
     }
     return writer;
   },
@@ -10587,6 +10595,14 @@ export const Service: MessageFns<Service> = {
             message.restartSpecVersion = longToNumber(reader.int64());
             continue;
           }
+          case 64: {
+            if (tag !== 512) {
+              break;
+            }
+
+            message.recreateSpecVersion = longToNumber(reader.int64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -10659,6 +10675,7 @@ export const Service: MessageFns<Service> = {
       ? KeptMounts.fromPartial(object.keptMounts)
       : undefined;
     message.restartSpecVersion = object.restartSpecVersion ?? undefined;
+    message.recreateSpecVersion = object.recreateSpecVersion ?? undefined;
     return message;
   },
 };
