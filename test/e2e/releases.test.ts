@@ -242,9 +242,13 @@ test.serial('a new target and a version that returns status 500 fail no request'
     await until('the published port', () => cluster.fetchFrom(manager, `http://${address}:8081/`));
   const stopLoad = await askHosts(cluster, manager, survivors, '8081/');
   await apply(4000, 200);
-  await t.throwsAsync(apply(4000, 500, '--timeout', '10s'), {
-    code: 1,
-    message: /returns status 500 for GET \/ on port 4000/,
-  });
+  await apply(4000, 500, '--detach');
+  const isFailing = ({ Status }: TaskView) =>
+    /returns status 500 for GET/.test(Status.Message ?? '');
+  await until(
+    'the failed trial',
+    async () => (await cluster.tasks(manager, 'site_web', [])).some(isFailing),
+    LIMIT_MS,
+  );
   t.deepEqual((await stopLoad()).failed, []);
 });

@@ -28,6 +28,15 @@ export function runningReleases(view: ReadView): Release[] {
   return RUNNING_STATES.flatMap((state) => view.byKey('release', 'state', state));
 }
 
+/** The key in a release's baseline for a service that already returned server errors. */
+export const failingKey = (serviceName: string): string => `failing ${serviceName}`;
+
+/** Reports whether a release in progress has found that a service returned server errors before its change. */
+export function hasFailedBeforeRelease(view: ReadView, serviceName: string): boolean {
+  const key = failingKey(serviceName);
+  return runningReleases(view).some(({ respondingAddresses }) => respondingAddresses.includes(key));
+}
+
 /**
  * Returns the writes that end the releases that were in progress when a backup was taken. The restored cluster must
  * neither run their migrations nor roll them back, because its volumes are from another moment.

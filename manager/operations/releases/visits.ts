@@ -10,7 +10,7 @@ import type {
   Task,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { isInternal } from '../../../shared/model/http/internal-routes.ts';
-import { isUnprobedHttp2 } from '../../../shared/model/http/probe.ts';
+import { isUnprobedHttp2, MAINTENANCE_STATUS } from '../../../shared/model/http/probe.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { achievementsOf, hasListenedOn } from '../../../shared/model/service/readiness.ts';
@@ -22,7 +22,7 @@ import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';
 import { hasOutdatedPorts } from '../../model/routes/route-readiness.ts';
 import { specOf } from '../../model/services/release-specs.ts';
-import { kindOf, stateOf } from '../../model/services/releases.ts';
+import { failingKey, kindOf, stateOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { replacesTasks } from '../../model/services/spec-change.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -141,7 +141,7 @@ export class ReleaseVisits {
   }
 
   async #findBaseline(
-    { stack, number }: Release,
+    { stack, number, services }: Release,
     addresses: readonly Address[],
     taken: readonly string[],
   ): Promise<void> {
@@ -154,12 +154,18 @@ export class ReleaseVisits {
     const inherited = (isOpenUndo ? before(2) : previous) ?? NO_BASELINE;
     const working = new Set(inherited.workingAddresses);
     const responding = new Set([...inherited.respondingAddresses, ...taken]);
+    const known = new Set([...working, ...responding]);
+    const failing = new Set<string>();
     const ended = new AbortController();
     const visits = addresses.map(async ({ service, target }) => {
       const { status = 0, error } = (await traffic.preview(service, target, ended.signal)) ?? {};
       if (status === 0) return;
       (status < 400 && !error ? working : responding).add(target.key);
       responding.add(serviceKey(service));
+      const key = failingKey(service.spec?.name ?? '');
+      // An error that the previous attempt has caused excuses nothing.
+      const isOwnFault = known.has(target.key) && !known.has(key);
+      if (status >= 500 && status !== MAINTENANCE_STATUS && !isOwnFault) failing.add(key);
     });
     await Promise.race([Promise.all(visits), sleepOrAbort(clock, PREVIEW_MS, ended.signal)]);
     ended.abort();
@@ -171,7 +177,11 @@ export class ReleaseVisits {
     const existing = new Set([...addresses.flatMap(keysOf), ...taken]);
     const among = (keys: ReadonlySet<string>) =>
       [...existing].filter((key) => keys.has(key)).sort();
-    const respondingAddresses = among(responding);
+    // A service without an address can be the one that fails behind the stack's proxy.
+    const hasAddress = new Set(addresses.map(({ service }) => service.id));
+    for (const { name, serviceId } of failing.size > 0 ? services : [])
+      if (!hasAddress.has(serviceId)) failing.add(failingKey(name));
+    const respondingAddresses = [...among(responding), ...[...failing].sort()];
     this.#preview = { baseline: { workingAddresses: among(working), respondingAddresses } };
     this.#wake();
   }

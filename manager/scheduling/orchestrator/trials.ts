@@ -10,6 +10,7 @@ import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { achievementsOf } from '../../../shared/model/service/readiness.ts';
 import { rolloutOf } from '../../../shared/model/service/rollout-labels.ts';
 import { hasServed } from '../../../shared/model/serving/serving.ts';
+import { hasFailedBeforeRelease } from '../../model/services/releases.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -57,7 +58,10 @@ function trialOf(view: ReadView, task: Task): Trial | undefined {
     else if (other.specVersion === lastVersion) last.push(other);
   }
   const all = last.map(achievementsOf);
-  const workingPorts = [...new Set(all.flatMap((one) => one.workingPorts))].sort((a, b) => a - b);
+  const recorded = [...new Set(all.flatMap((one) => one.workingPorts))].sort((a, b) => a - b);
+  // The nodes have recorded these ports at the start of their tasks.
+  const isOutdated = recorded.length > 0 && hasFailedBeforeRelease(view, serviceName);
+  const workingPorts = isOutdated ? [] : recorded;
   const hasOpenTarget = all.some((one) => one.hasOpenTarget);
   return workingPorts.length > 0 || hasOpenTarget ? { workingPorts, hasOpenTarget } : undefined;
 }

@@ -41,6 +41,7 @@ export type TaskView = Readonly<{
   DesiredState: string;
   Status: Readonly<{
     State: string;
+    Message?: string;
     Err?: string;
     ReadyAt?: string;
     Restarts?: number;

@@ -129,3 +129,22 @@ for (const [title, status, db] of [
     await t.context.cluster.run(40_000);
     t.is(stateOf(t.context), 'deploying');
   });
+
+for (const [status, ports] of [
+  [404, [80]],
+  [500, undefined],
+] as const)
+  test(`the tasks of a site that returns ${status} before a release are tried on ${ports}`, async (t) => {
+    const world = t.context;
+    const stack = (version: number) => [
+      routed(80, `web:${version}`),
+      spec('api', `api:${version}`),
+    ];
+    await world.deploy(stack(1));
+    const listeners = { ports: [80], unresponsive: false, working: { ports: [80] } };
+    for (const key of ['web', 'api']) report(world, key, { listeners });
+    world.cluster.outside.statusOf = () => status;
+    await world.deploy(stack(2));
+    for (const key of ['web', 'api'])
+      t.deepEqual(world.ready(key)[0]?.trial?.workingPorts, ports && [...ports], key);
+  });

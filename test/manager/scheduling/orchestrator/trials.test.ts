@@ -16,7 +16,7 @@ function assign(tasks: Task[], labels = {}, stack: Service[] = []) {
   const view = partialFake<ReadView>({
     get: () => undefined,
     countByKey: () => 0,
-    byKey: (() => stack) as unknown as ReadView['byKey'],
+    byKey: ((table: string) => (table === 'service' ? stack : [])) as unknown as ReadView['byKey'],
     tasksOfService: () => tasks,
   });
   const serviceLabels = { ...LABELS, ...labels };
