@@ -15,6 +15,7 @@ import { effectiveAutoscale, followsLoad } from '../../shared/model/autoscale/la
 import { probePathOf } from '../../shared/model/http/probe.ts';
 import { routesOfSpec } from '../../shared/model/http/service-routes.ts';
 import { isOneOff } from '../../shared/model/service/one-off.ts';
+import { missingPortsOf } from '../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { isWorking } from '../integrations/traffic/route-health.ts';
@@ -222,10 +223,9 @@ function closedPort(view: ReadView, tasks: readonly Task[]): Finding {
   const [first] = closed.sort((a, b) => a.slot - b.slot || (a.id < b.id ? -1 : 1));
   if (first !== undefined) return { cause: `${nameOfTask(view, first)}: ${portProblemOf(first)}` };
   // A replacement reports its error only after it has had time to open the port.
-  const isUnproven = ({ desiredState, status }: Task) =>
-    isWanted(desiredState) &&
-    (status?.state !== TaskState.RUNNING ||
-      (status.closedPorts ?? status.closedTargets) !== undefined);
+  const isUnproven = (task: Task) =>
+    isWanted(task.desiredState) &&
+    (task.status?.state !== TaskState.RUNNING || missingPortsOf(task).length > 0);
   return tasks.some(isUnproven) ? UNCHANGED : {};
 }
 

@@ -225,8 +225,11 @@ volumes:
 test.serial('a new target and a version that returns status 500 fail no request', async (t) => {
   const file = join(directory, 'site.yaml');
   const apply = async (port: number, status: number, ...flags: string[]) => {
-    const page = String.raw`printf '#!/bin/sh\necho Status: ${status}\necho\necho page\n' >/www/cgi-bin/index.cgi`;
-    const script = `mkdir -p /www/cgi-bin; ${page}; chmod +x /www/cgi-bin/*; sleep 1; exec httpd -f -p ${port} -h /www`;
+    const page =
+      status === 200
+        ? 'echo page >/www/index.html'
+        : String.raw`printf '#!/bin/sh\necho Status: ${status}\necho\n' >/www/cgi-bin/index.cgi; chmod +x /www/cgi-bin/*`;
+    const script = `mkdir -p /www/cgi-bin; ${page}; sleep 1; exec httpd -f -p ${port} -h /www`;
     const web = {
       image: 'shoal-databases:1',
       command: ['sh', '-c', script],

@@ -1,13 +1,9 @@
 // Without a leader, nobody updates the endpoints of a node's own tasks. The node then derives their readiness from its own
-// statuses, by the managers' rules in `manager/model/nodes/items.ts` and `manager/model/routes/route-readiness.ts`.
+// statuses, by the same rules as the managers.
 
 import type { AssignmentChange } from '../../../shared/gen/shoal/v1/dispatcher.ts';
-import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
-import { AVAILABILITY_GROUP_LABEL } from '../../../shared/labels/names.ts';
-import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
-import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { listensOnNoRoute } from '../../../shared/model/serving/serving.ts';
+import type { Task, TaskStatus } from '../../../shared/gen/shoal/v1/objects.ts';
+import { endpointStateOf, listensOnNoRoute } from '../../../shared/model/serving/serving.ts';
 import { keyOf } from '../../../shared/topics/keys.ts';
 import { type AssignmentSet, valueOfKind } from './assignment-set.ts';
 
@@ -15,14 +11,8 @@ type Items = Pick<AssignmentSet, 'item'>;
 
 /** Returns the changes that make the endpoints and routes of a local task match its status. */
 export function changesForStatus(set: Items, task: Task, status: TaskStatus): AssignmentChange[] {
-  const isReplica = isWanted(task.desiredState) && !isPreStart(task);
-  const isRunning = isReplica && status.state === TaskState.RUNNING;
-  const ready = isRunning && status.healthy;
-  const seeksPeers =
-    isReplica &&
-    status.state === TaskState.STARTING &&
-    (AVAILABILITY_GROUP_LABEL in task.serviceLabels || hasComposeLifecycle(task.serviceLabels));
-  const starting = (isRunning && !ready) || seeksPeers || undefined;
+  const state = endpointStateOf({ ...task, status });
+  const [ready, starting] = [state === 'ready', state === 'starting' || undefined];
   const keys = task.networks.map(({ networkId }) => keyOf.endpoint(networkId, task.id));
   return [
     ...keys.flatMap((key) => endpointChange(set, key, ready, starting)),

@@ -1,7 +1,7 @@
-import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
+import type { Service, Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import { closedPortsOf } from '../../../shared/model/service/readiness.ts';
+import { getsTraffic } from '../../../shared/model/serving/serving.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
-import { closedPortsOf, listensOnNoRoute } from '../../model/routes/route-readiness.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import type { ReadView } from '../../store/types.ts';
 
@@ -13,11 +13,8 @@ export function backendsOf(
 ): Task[] {
   return replicaTasks(view, id).filter(
     (task) =>
-      isWanted(task.desiredState) &&
-      task.status?.state === TaskState.RUNNING &&
-      task.status.healthy &&
+      getsTraffic(task) &&
       takesTraffic(view.get('node', task.nodeId)) &&
-      !listensOnNoRoute(task) &&
       !closedPortsOf(task).includes(port),
   );
 }

@@ -13,7 +13,6 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
-  AVAILABILITY_GROUP_LABEL,
   PRIVATE_ADDRESS_LABEL,
   PRIVATE_NETWORK_LABEL,
   STACK_LABEL,
@@ -27,10 +26,10 @@ import { withoutPrefix } from '../../../shared/model/network/cidr.ts';
 import { MESH_OVERHEAD_BYTES, meshAddress } from '../../../shared/model/network/mesh.ts';
 import { hasHostAddress } from '../../../shared/model/network/port-address.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
-import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { awaitsRestart } from '../../../shared/model/service/restart-policy.ts';
 import { taskName } from '../../../shared/model/service/task-name.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { endpointStateOf } from '../../../shared/model/serving/serving.ts';
 import { allowedServices } from '../services/allow-from.ts';
 import { holdsConnections } from '../services/scaling.ts';
 import { isDown, isJoining } from './node-state.ts';
@@ -108,17 +107,7 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
   const attachment = task.networks.find((each) => each.networkId === networkId);
   const { address, address6 } = byFamily(attachment?.addresses ?? []);
   if (address === '') return undefined;
-  const isRunning = stateOf(task) === TaskState.RUNNING;
-  const isStopping = !isWanted(task.desiredState) || awaitsRestart(task);
-  const isReplica = !isStopping && onlineNode && !isPreStart(task);
-  const canServe = isRunning && isReplica;
-  // A health check can need a quorum of a group, or another Compose service that initializes the task. Those must find
-  // the task before the check passes.
-  const isSeekingPeers =
-    isReplica &&
-    stateOf(task) === TaskState.STARTING &&
-    (AVAILABILITY_GROUP_LABEL in task.serviceLabels || hasComposeLifecycle(task.serviceLabels));
-  const isHealthy = task.status?.healthy === true;
+  const state = onlineNode && !awaitsRestart(task) ? endpointStateOf(task) : undefined;
   const endpoint: Endpoint = {
     networkId,
     taskId: task.id,
@@ -126,9 +115,9 @@ export function endpointOf(task: Task, networkId: string, onlineNode: boolean) {
     nodeId: task.nodeId,
     address,
     name: isAttachment(task) ? (attachment?.aliases[0] ?? task.id) : taskName(task),
-    ready: canServe && isHealthy,
+    ready: state === 'ready',
     hostNames: hostNamesOf(task, isAttachment(task) ? (attachment?.aliases ?? []) : [], onlineNode),
-    ...(((canServe && !isHealthy) || isSeekingPeers) && { starting: true }),
+    ...(state === 'starting' && { starting: true }),
     ...(address6 && { address6 }),
     ...(!onlineNode && !isWanted(task.desiredState) && { isGivenUp: true }),
   };

@@ -8,13 +8,14 @@ import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { awaitsRestart, restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
+import { getsTraffic } from '../../../shared/model/serving/serving.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { GapPhase } from '../nodes/items.ts';
 import { isDown } from '../nodes/node-state.ts';
 import { replicaTasks, slotIdOf } from '../services/replica-tasks.ts';
 import { isUpdating } from '../services/service-policy.ts';
-import { isLateToListen, listensOnNoRoute } from './route-readiness.ts';
+import { isLateToListen } from './route-readiness.ts';
 
 /** Maximum length of a gap after the old task has exited. Linux gives up a connection attempt after about the same time. */
 export const MAX_GAP_MS = 120_000;
@@ -32,7 +33,7 @@ export function plannedGapOf(
   for (const task of view.tasksOfService(service.id)) {
     if (isPreStart(task)) continue;
     if (hasEnded(task)) hasEndedRun = true;
-    else if (isReady(task) && !isDown(view.get('node', task.nodeId))) return undefined;
+    else if (getsTraffic(task) && !isDown(view.get('node', task.nodeId))) return undefined;
   }
   if (!hasEndedRun) return undefined;
   const slots = [...Map.groupBy(replicaTasks(view, service.id), slotIdOf).values()];
@@ -80,14 +81,10 @@ function wasStoppedOnRequest(task: Task): boolean {
   return state === TaskState.SHUTDOWN && taskReason(task.status)?.code !== 'host-shutdown';
 }
 
-function isReady(task: Task): boolean {
-  return task.status?.state === TaskState.RUNNING && task.status.healthy && !listensOnNoRoute(task);
-}
-
 /** Reports whether a task is ready, has been ready, or is no longer expected to open its port. */
 function hasStartedUp(task: Task): boolean {
   const { status } = task;
-  if (status?.healthy) return isReady(task) || isLateToListen(task);
+  if (status?.healthy) return getsTraffic(task) || isLateToListen(task);
   // A task keeps that time through its restarts.
   return status?.readyAtMs !== undefined && restartsOf(status) === 0;
 }

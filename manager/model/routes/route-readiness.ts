@@ -1,10 +1,9 @@
 // Which tasks can serve their HTTP routes. A task can be healthy without listening on a route's port, because its health
 // check does not test that port, or because the agent has stopped waiting for it.
 
-import { type ServiceSpec, type Task, TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ServiceSpec, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
-import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import {
   awaitsResponse,
   closedPortsOf,
@@ -13,8 +12,12 @@ import {
   isUnresponsive,
   missingPortsOf,
 } from '../../../shared/model/service/readiness.ts';
-import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { listensOnNoRoute } from '../../../shared/model/serving/serving.ts';
+import {
+  endpointStateOf,
+  getsTraffic,
+  listensOnNoRoute,
+  servingOf,
+} from '../../../shared/model/serving/serving.ts';
 
 export { closedPortsOf, listensOnNoRoute };
 
@@ -42,7 +45,7 @@ export function hasOutdatedPorts(task: Task, spec: ServiceSpec | undefined): boo
 
 /** Reports whether the proxies send requests to the task. */
 export function servesRoutes(task: Task): boolean {
-  return isHealthy(task) && routesOfTask(task).length > 0 && !listensOnNoRoute(task);
+  return getsTraffic(task) && routesOfTask(task).length > 0;
 }
 
 /** Reports whether replacing `old` with `next` now would break a route. */
@@ -59,7 +62,9 @@ export function servesMoreRoutes(old: Task, next: Task): boolean {
 export function notListeningIds(tasks: readonly Task[]): string[] {
   const hasResponder = tasks.some((task) => servesRoutes(task) && !isUnresponsive(task));
   const refusing = tasks.filter(
-    (task) => isHealthy(task) && (listensOnNoRoute(task) || (hasResponder && isUnresponsive(task))),
+    (task) =>
+      endpointStateOf(task) === 'ready' &&
+      (listensOnNoRoute(task) || (hasResponder && isUnresponsive(task))),
   );
   return refusing.map(({ id }) => id).sort();
 }
@@ -85,13 +90,4 @@ export function isLateToListen(task: Task): boolean {
   return listensOnNoRoute(task) && portProblemOf(task) !== undefined;
 }
 
-/** A step or a one-off task serves no route. */
-function isRunning(task: Task): boolean {
-  return (
-    task.status?.state === TaskState.RUNNING && isWanted(task.desiredState) && !isPreStart(task)
-  );
-}
-
-function isHealthy(task: Task): boolean {
-  return isRunning(task) && task.status?.healthy === true;
-}
+const isRunning = (task: Task): boolean => servingOf(task) !== 'down';

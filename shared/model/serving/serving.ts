@@ -1,7 +1,9 @@
 // Derives from a task's status whether the task serves. The orchestrator, the nodes and the releases all use this state.
 import { type Task, TaskState } from '../../gen/shoal/v1/objects.ts';
+import { AVAILABILITY_GROUP_LABEL } from '../../labels/names.ts';
 import { routePorts } from '../http/routes.ts';
 import { routesOfTask } from '../http/service-routes.ts';
+import { hasComposeLifecycle } from '../service/lifecycle.ts';
 import { isPreStart } from '../service/pre-start.ts';
 import { closedPortsOf, errorStatusOf, hasListened, isUnresponsive } from '../service/readiness.ts';
 import { isWanted } from '../service/task-state.ts';
@@ -36,6 +38,22 @@ export function servingOf(task: Task): Serving {
 export function serves(task: Task): boolean {
   const state = servingOf(task);
   return state === 'serving' || state === 'silent';
+}
+
+/** Reports whether a task gets traffic. That includes a task that does not serve, once its node has stopped waiting. */
+export function getsTraffic(task: Task): boolean {
+  return endpointStateOf(task) === 'ready' && !listensOnNoRoute(task);
+}
+
+/** Returns the state of a task's endpoints, or undefined if the task must not be found. */
+export function endpointStateOf(task: Task): 'ready' | 'starting' | undefined {
+  if (servingOf(task) !== 'down') return task.status?.healthy ? 'ready' : 'starting';
+  const { desiredState, status, serviceLabels: labels } = task;
+  if (status?.state !== TaskState.STARTING || !isWanted(desiredState) || isPreStart(task))
+    return undefined;
+  // A health check can need a quorum of a group, or another Compose service that initializes the task. Those must find
+  // the task before the check passes.
+  return AVAILABILITY_GROUP_LABEL in labels || hasComposeLifecycle(labels) ? 'starting' : undefined;
 }
 
 /** Reports whether a task serves, or did so before it stopped. */

@@ -1,6 +1,12 @@
 import test from 'ava';
 import { Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { type Serving, serves, servingOf } from '../../../../shared/model/serving/serving.ts';
+import {
+  endpointStateOf,
+  getsTraffic,
+  type Serving,
+  serves,
+  servingOf,
+} from '../../../../shared/model/serving/serving.ts';
 
 type Fields = Parameters<typeof Task.fromPartial>[0];
 
@@ -25,5 +31,41 @@ for (const [title, fields, expected] of [
     const task = Task.fromPartial({ desiredState: TaskState.RUNNING, ...fields, status });
     t.is(servingOf(task), expected);
     t.is(serves(task), expected === 'serving' || expected === 'silent');
+  });
+}
+
+const COMPOSE = { serviceLabels: { 'shoal.lifecycle': 'compose' } };
+
+for (const [title, fields, endpoint, hasTraffic] of [
+  ['a ready task', {}, 'ready', true],
+  ['a task that is admitted despite errors', { status: { listeners: FAILING } }, 'ready', true],
+  [
+    'a task without its port',
+    { ...ROUTED, status: { closedPorts: { ports: [80] } } },
+    'ready',
+    false,
+  ],
+  ['an unready task', { status: { healthy: false } }, 'starting', false],
+  [
+    'a starting Compose task',
+    { ...COMPOSE, status: { state: TaskState.STARTING } },
+    'starting',
+    false,
+  ],
+  ['another starting task', { status: { state: TaskState.STARTING } }, undefined, false],
+  [
+    'a task that is being stopped',
+    { ...COMPOSE, desiredState: TaskState.SHUTDOWN },
+    undefined,
+    false,
+  ],
+] as [string, Fields, string | undefined, boolean][]) {
+  test(`the endpoint of ${title} is ${endpoint}`, (t) => {
+    const status = { state: TaskState.RUNNING, healthy: true, ...fields.status };
+    const task = Task.fromPartial({ desiredState: TaskState.RUNNING, ...fields, status });
+    t.deepEqual(
+      [endpointStateOf(task) as string | undefined, getsTraffic(task)],
+      [endpoint, hasTraffic],
+    );
   });
 }
