@@ -7,6 +7,7 @@ import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import { LAUNCHER } from '../bench/compare/systems.ts';
 import { copyProject, loadDjangoImages, setTitle } from '../examples/django/project.ts';
 import { Site, type Upload } from '../examples/django/site.ts';
+import { visitDuring } from '../examples/django/visitors.ts';
 import { type Host, type TaskView, TestCluster, until } from './support/cluster.ts';
 
 const SERVICES = ['db', 'nginx', 'redis', 'web', 'worker'];
@@ -116,6 +117,13 @@ chore('a changed variable replaces the tasks beside their data', async (t) => {
   await verify(t, cluster.host(2));
   t.is(await site().title(), 'Changed');
   t.not((await running('db'))[0]?.ID, before?.ID);
+});
+
+chore('visitors wait while the server behind nginx restarts', async (t) => {
+  const visits = await visitDuring([site()], () => shoal('restart', 'django_web'));
+  t.deepEqual(visits.failures, []);
+  t.true(visits.served > 0);
+  uploads.push(...visits.uploads);
 });
 
 chore('added workers find the uploads, also after the next deployment', async (t) => {

@@ -17,6 +17,8 @@ const MAX_DRAIN_MS = 65_000;
  * longer is unlikely to respond at all, and a connection that lasts longer is probably idle.
  */
 const MAX_UNREAD_MS = 2_000;
+/** Maximum wait for a busy process to accept the connections in its queue. Even a graceful shutdown resets those. */
+const MAX_UNACCEPTED_MS = 30_000;
 const POLL_INTERVALS = { firstMs: 5, lastMs: 50 };
 /** Poll interval after `MAX_UNREAD_MS`. Reading the socket tables takes about 10 ms. */
 const SLOW_POLL_MS = 200;
@@ -32,6 +34,8 @@ export type DrainOptions = Readonly<{
   pendingInput: () => Promise<PendingInput>;
   /** Reports whether another task of the service is ready. */
   hasOtherBackend: () => boolean;
+  /** Reports whether new connections to the service wait for its next task. */
+  isHeld: () => boolean;
 }>;
 
 /** Delays the stop of a task until no host sends it new connections. */
@@ -126,20 +130,22 @@ export class Drain {
    * those connections. Also waits for the connections of HTTP proxies to close. The task's own sockets show them, so
    * the wait depends on neither the proxies' nodes nor the managers.
    */
-  async #untilIdle(task: Task, { pendingInput, hasOtherBackend }: DrainOptions): Promise<void> {
+  async #untilIdle(task: Task, options: DrainOptions): Promise<void> {
+    const { pendingInput, hasOtherBackend, isHeld } = options;
     const sinceMs = this.#clock.monotonicMs();
     const { signal } = this.#unlisted;
     let limitMs: number | undefined;
     for (let polls = 1; !signal.aborted; polls += 1) {
       const input = await pendingInput();
-      // Many servers drop their requests at the stop signal. Without another backend, a wait would prolong the outage.
-      if (input === 'none' || (input === 'open' && !hasOtherBackend())) return;
+      // Many servers drop their requests at the stop signal. While new callers are refused, a wait would prolong the outage.
+      if (input === 'none' || (input === 'open' && !hasOtherBackend() && !isHeld())) return;
       const waitedMs = this.#clock.monotonicMs() - sinceMs;
       if (input === 'proxied') this.#requestWaitMs = waitedMs;
       const isLate = waitedMs >= MAX_UNREAD_MS;
       if (isLate) {
         limitMs ??= maxRequestWaitMs(task, hasOtherBackend());
-        if (input !== 'proxied' || waitedMs >= limitMs) return;
+        const isQueued = input === 'unaccepted' && waitedMs < maxQueueWaitMs(task);
+        if ((input !== 'proxied' && !isQueued) || waitedMs >= limitMs) return;
       }
       await sleepOrAbort(
         this.#clock,
@@ -151,10 +157,15 @@ export class Drain {
 }
 
 /**
- * Returns how long the requests of HTTP proxies can delay the stop signal. While no other task is ready, the proxies hold
- * new requests, and a long stream must not make those time out.
+ * Returns how long the requests of HTTP proxies and unaccepted connections can delay the stop signal. While no other task
+ * is ready, the proxies hold new requests, and a long stream must not make those time out.
  */
 function maxRequestWaitMs(task: Task, hasOtherBackend: boolean): number {
   const routes = hasOtherBackend ? [] : routesOfTask(task);
   return Math.min(stopGraceMs(task), ...routes.map(({ timeoutMs }) => timeoutMs / 2));
+}
+
+/** The managers start the replacement of a task with the policy `stop-after` after a fixed time, which has no such wait. */
+function maxQueueWaitMs({ serviceLabels }: Task): number {
+  return partitionPolicyOf(serviceLabels).kind === 'stop-after' ? 0 : MAX_UNACCEPTED_MS;
 }

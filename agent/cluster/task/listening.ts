@@ -30,10 +30,10 @@ export type ExpectedPorts = Readonly<{
 }>;
 
 /**
- * `proxied` is a connection from an HTTP proxy. `unread` is another connection that is unaccepted or has unread data.
- * `open` is any other inbound connection, which can be idle or wait for a response.
+ * `proxied` is a connection from an HTTP proxy. `unaccepted` is another connection that waits in a listener's queue, and
+ * `unread` is one with unread data. `open` is any other inbound connection, which can be idle or wait for a response.
  */
-export type PendingInput = 'none' | 'open' | 'unread' | 'proxied';
+export type PendingInput = 'none' | 'open' | 'unread' | 'unaccepted' | 'proxied';
 export type ReadPendingInput = (pid: number) => Promise<PendingInput>;
 
 /**
@@ -170,12 +170,12 @@ export function pendingInputOf(table: string, proxyAddress: string): PendingInpu
     ({ remote, state }) => (state === ESTABLISHED || state === FIN_WAIT1) && fromProxy.test(remote),
   );
   if (isProxied) return 'proxied';
+  if (sockets.some(({ state, isUnread }) => state === LISTEN && isUnread)) return 'unaccepted';
   const listening = new Set(
     sockets.filter(({ state }) => state === LISTEN).map(({ port }) => port),
   );
   const hasUnread = sockets.some(
-    ({ port, state, isUnread }) =>
-      isUnread && (state === LISTEN || (state === ESTABLISHED && listening.has(port))),
+    ({ port, state, isUnread }) => isUnread && state === ESTABLISHED && listening.has(port),
   );
   if (hasUnread) return 'unread';
   const isOpen = sockets.some(

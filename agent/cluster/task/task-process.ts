@@ -273,7 +273,8 @@ export class TaskProcess {
       new Readiness({
         ...checking,
         expected,
-        hasUnreadInput: async () => (await this.#deps.pendingInput(pid)) === 'unread',
+        hasUnreadInput: async () =>
+          ['unaccepted', 'unread'].includes(await this.#deps.pendingInput(pid)),
         onResponse: (port, result) => trial?.note(port, result),
         onChange: () => {
           learn();
@@ -467,6 +468,7 @@ export class TaskProcess {
       waits: (nodes) => onProgress({ kind: 'drain-slow', nodes }),
       loadBalancerSync: () => this.#deps.loadBalancerSync.caughtUp(),
       pendingInput: () => this.#deps.pendingInput(pid),
+      isHeld: () => this.#deps.isHeld?.(task().serviceId) === true,
       hasOtherBackend: () => this.#deps.hasBackend?.(task().serviceId) === true,
     });
     return hasExited ? { kind: 'exited', outcome: await this.#exit } : { kind: 'done' };

@@ -2,9 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import type { Site, Upload } from './site.ts';
 
-const PAGE_INTERVAL_MS = 200;
+const PAGE_INTERVAL_MS = 400;
 /** Each upload makes the page longer. */
-const UPLOAD_INTERVAL_MS = 2_000;
+const UPLOAD_INTERVAL_MS = 4_000;
 
 export type Visits = Readonly<{
   served: number;

@@ -555,12 +555,35 @@ test('a drained process is signaled once it has read its pending input, or after
 
 const ROUTE = { 'shoal.http.host': 'shop.test', 'shoal.http.port': '8080' };
 
-for (const hasBackend of [true, false]) {
-  test(`an open connection delays the stop signal by 2 s if another task is ready: ${hasBackend}`, async (t) => {
+test('unaccepted connections delay the stop signal for up to the grace period', async (t) => {
+  for (const acceptsMs of [6_000, Number.POSITIVE_INFINITY]) {
+    const { deps, runtime, clock } = setUp();
+    const task = wanted();
+    const startMs = clock.now();
+    const pendingInput = async () => (clock.now() - startMs < acceptsMs ? 'unaccepted' : 'none');
+    const runner = new TaskRunner({ ...deps, pendingInput }, task, undefined);
+    await settle();
+    runner.update(stopped(task), '');
+    await settle();
+    runner.update(stopped(task));
+    await clock.advance(Math.min(acceptsMs, 10_000) - 100);
+    t.is(runtime.log.at(-1), 'start');
+    await clock.advance(400);
+    t.true(runtime.log.includes('kill 15'));
+  }
+});
+
+for (const callers of ['served by another task', 'held', 'refused']) {
+  test(`an open connection delays the stop signal by 2 s unless new callers are refused: ${callers}`, async (t) => {
     const { deps, runtime, clock } = setUp();
     const task = wanted();
     const runner = new TaskRunner(
-      { ...deps, pendingInput: async () => 'open', hasBackend: () => hasBackend },
+      {
+        ...deps,
+        pendingInput: async () => 'open',
+        hasBackend: () => callers === 'served by another task',
+        isHeld: () => callers === 'held',
+      },
       task,
       undefined,
     );
@@ -569,7 +592,7 @@ for (const hasBackend of [true, false]) {
     await settle();
     runner.update(stopped(task));
     await clock.advance(1_900);
-    t.is(runtime.log.includes('kill 15'), !hasBackend);
+    t.is(runtime.log.includes('kill 15'), callers === 'refused');
     await clock.advance(150);
     t.true(runtime.log.includes('kill 15'));
   });

@@ -121,7 +121,7 @@ test('a process has unread input while a connection is unaccepted or has unread 
   ]);
   t.teardown(() => client.kill('SIGKILL'));
   await new Promise((resolve) => client.stdout.once('data', resolve));
-  t.is(await pendingInput(pid, PROXY), 'unread');
+  t.is(await pendingInput(pid, PROXY), 'unaccepted');
   child.kill('SIGCONT');
   await new Promise((resolve) => client.once('exit', resolve));
   t.is(await pendingInput(pid, PROXY), 'none');
