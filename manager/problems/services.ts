@@ -18,6 +18,7 @@ import { isOneOff } from '../../shared/model/service/one-off.ts';
 import { missingPortsOf } from '../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
+import { serves } from '../../shared/model/serving/serving.ts';
 import { isWorking } from '../integrations/traffic/route-health.ts';
 import { errorRatio, isAbandoned, routeStatuses } from '../integrations/traffic/route-status.ts';
 import { displayName } from '../model/find.ts';
@@ -25,7 +26,9 @@ import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { hasSpec, revertedRelease } from '../model/services/release-specs.ts';
 import { isRunning, kindOf, stateOf } from '../model/services/releases.ts';
+import { replicaTasks } from '../model/services/replica-tasks.ts';
 import { describeMissing, holdsConnections, scalingOf } from '../model/services/scaling.ts';
+import { isUpToDate } from '../model/services/spec-change.ts';
 import { oneCopyLimit } from '../model/volumes/locations/service-copies.ts';
 import { describeFallback } from '../safety/working-version.ts';
 import { labelFilterKey } from '../store/indexes.ts';
@@ -56,6 +59,8 @@ import { nameOfTask } from './task-text.ts';
 
 const STALLED_MS = 3_600_000;
 const MAX_ERROR_RATIO = 0.05;
+/** A change of a task does not evaluate its stack. */
+const RELEASE_RECHECK_MS = 10_000;
 const ROUTE_RECHECK_MS = 5_000;
 
 export function evaluateService(facts: Facts, id: string): Evaluation | undefined {
@@ -99,7 +104,8 @@ export function evaluateStack(facts: Facts, name: string): Evaluation {
   const findings = {
     ...ofGit,
     // The problem of a failed commit already describes its release.
-    'release-failed': ofGit['git-failed']?.cause === undefined ? releaseFailed(view, releases) : {},
+    'release-failed':
+      ofGit['git-failed']?.cause === undefined ? releaseFailed(view, releases, facts.nowMs) : {},
     'release-stalled': paused ? releaseStalled(view, paused) : {},
     ...imageFindings(facts, name),
   };
@@ -113,7 +119,7 @@ export function isPreview(view: ReadView, stack: string): boolean {
 }
 
 /** Detects a stack whose last release has failed. Each further failure gives the problem a new start. */
-export function releaseFailed(view: ReadView, releases: readonly Release[]): Finding {
+export function releaseFailed(view: ReadView, releases: readonly Release[], nowMs = 0): Finding {
   const sorted = newestFirst(releases);
   const at = sorted.findIndex(
     (one) => stateOf(one) === 'failed' || (stateOf(one) === 'deployed' && kindOf(one) !== 'undo'),
@@ -124,13 +130,38 @@ export function releaseFailed(view: ReadView, releases: readonly Release[]): Fin
   const isUndone = sorted[at - 1]?.kind === 'undo' || revertedRelease(view, sorted) !== undefined;
   const undo = isUndone ? ' and is rolled back' : '';
   const good = sorted.slice(at).find((one) => stateOf(one) === 'deployed');
+  const sinceMs = last.finishedAtMs || (last.meta?.createdAtMs ?? 0);
+  // Without a failed task, the message can describe an obstacle that goes away, such as a node that is down.
+  const mayBeOutdated = at === 0 && !isUndone && last.failedService && !last.failedTaskId;
+  if (mayBeOutdated && hasRecovered(view, last))
+    return {
+      cause: `release ${last.number} failed, but ${last.failedService} has started since`,
+      remedy: 'deploy again to complete the release',
+      sinceMs,
+      recheckAtMs: nowMs + RELEASE_RECHECK_MS,
+    };
   return {
     cause: `release ${last.number} failed${undo}: ${last.message}`,
+    ...(mayBeOutdated && { recheckAtMs: nowMs + RELEASE_RECHECK_MS }),
     ...(good && {
       remedy: `deploy a fix, or run "shoal stack rollback --to ${good.number} ${last.stack}" to keep the last good release`,
     }),
-    sinceMs: last.finishedAtMs || (last.meta?.createdAtMs ?? 0),
+    sinceMs,
   };
+}
+
+/** Reports whether all tasks of the failed service serve with the release's spec, and one has started after the failure. */
+function hasRecovered(view: ReadView, release: Release): boolean {
+  const { failedService: name, finishedAtMs, services, verdict } = release;
+  const service = view.byName('service', name);
+  const specId = services.find((one) => one.name === name)?.specId ?? '';
+  if (service === undefined || !hasSpec(view, name, specId)) return false;
+  if (verdict?.addresses.some(({ severity }) => severity === 'failure')) return false;
+  const tasks = replicaTasks(view, service.id).filter(({ desiredState }) => isWanted(desiredState));
+  return (
+    tasks.every((task) => serves(task) && isUpToDate(task, service)) &&
+    tasks.some(({ status }) => (status?.atMs ?? 0) > finishedAtMs)
+  );
 }
 
 /**

@@ -3,6 +3,7 @@
 import test from 'ava';
 import { withCulprit } from '../../../../manager/operations/releases/culprit.ts';
 import { removedFailure } from '../../../../manager/operations/releases/step.ts';
+import { releaseFailed } from '../../../../manager/problems/services.ts';
 import type { Release } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { CreateReleaseRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { STACK } from '../../../sim/operations/client.ts';
@@ -75,6 +76,18 @@ for (const isDependent of [false, true]) {
     t.regex(warnings.join(), /^shop_db is unchanged, and was not ready when the release ended/);
   });
 }
+
+test('the problem of a release stops naming an obstacle that has gone', async (t) => {
+  const world = await StackFixture.start();
+  const nodes = [...world.store.all('node')];
+  for (const { id } of nodes) await world.client.drain(id);
+  await world.deploy([spec('web', 'web:1')], { timeoutMs: 1000 });
+  const cause = () => releaseFailed(world.store, world.history()).cause ?? '';
+  t.regex(cause(), /^release 1 failed: services not ready/);
+  for (const { id } of nodes) await world.client.activate(id);
+  await world.cluster.until('a task', () => world.ready('web').length === 1);
+  t.is(cause(), 'release 1 failed, but shop_web has started since');
+});
 
 test('an unchanged service still fails a release if its spec has never worked', async (t) => {
   const world = await StackFixture.start();
