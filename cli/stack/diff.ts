@@ -116,7 +116,7 @@ function changeText(change: StackChange, difference: readonly DifferenceLine[]):
   return asLines([
     ...differenceText(difference),
     ...storage.summary.map(({ text }) => text),
-    ...(lines.length > 0 ? lines : ['No changes.']),
+    ...(lines.length > 0 || change.refusals.length > 0 ? lines : ['No changes.']),
     ...kept,
   ]);
 }

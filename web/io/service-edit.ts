@@ -2,7 +2,8 @@
 
 import type { NetworkJson, VolumeJson } from '../../shared/docker/api/engine.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
-import { type Note, noteText } from '../../shared/project/compose/check.ts';
+import { ShoalError } from '../../shared/errors.ts';
+import { type Note, noteText, refusalsIn } from '../../shared/project/compose/check.ts';
 import { parseYaml, yamlText } from '../../shared/project/compose/io/yaml.ts';
 import { loadCompose } from '../../shared/project/compose/load.ts';
 import { writableMeanings } from '../../shared/project/compose/meaning.ts';
@@ -86,6 +87,8 @@ function read(file: Node): Readonly<{ stack: Stack; notes: readonly Note[] }> {
       );
     },
   });
+  const refusals = refusalsIn(notes);
+  if (refusals.length > 0) throw new ShoalError('invalid-argument', refusals.join('\n'));
   const services = isTree(tree.services) ? Object.entries(tree.services) : [];
   const builds = services
     .filter(([, service]) => isTree(service) && service.build !== undefined)

@@ -3,6 +3,7 @@
 import type { FileJson } from '../../../shared/docker/api/swarm.ts';
 import { ROTATED_LABEL } from '../../../shared/labels/names.ts';
 import { isAnonymousVolumeName } from '../../../shared/model/volume/derived-volumes.ts';
+import { refusalsIn } from '../../../shared/project/compose/check.ts';
 import { ofClass } from '../../../shared/project/plan/findings.ts';
 import { specTransition } from '../../../shared/project/plan/json-facts.ts';
 import { mayBeDestructive } from '../../../shared/project/plan/plan.ts';
@@ -24,6 +25,8 @@ export async function build(
   options: DeployOptions,
 ): Promise<LoadedStack> {
   const { buildPlace, consent, signal, reporting, unattended } = options;
+  const refusals = loaded.builds.length > 0 ? refusalsIn(loaded.project.notes) : [];
+  if (refusals.length > 0) throw new Error([...refusals, 'Nothing was changed.'].join('\n'));
   const canRefuse = !consent['allow-destructive'] && unattended === undefined;
   if (canRefuse && loaded.builds.length > 0 && (await isRisky(engine, loaded)))
     await refuseBeforeBuild(engine, await stackChange(engine, loaded), options);

@@ -3,6 +3,7 @@ import type { NetworkJson, VolumeJson } from '../../../shared/docker/api/engine.
 import type { ReleaseJson, StackSourceJson } from '../../../shared/docker/api/release.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
+import { refusalsIn } from '../../../shared/project/compose/check.ts';
 import { loadCompose } from '../../../shared/project/compose/load.ts';
 import { deployedMeanings } from '../../../shared/project/compose/meaning.ts';
 import { nodeOf } from '../../../shared/project/compose/node.ts';
@@ -15,22 +16,28 @@ import { variableUses } from '../../../shared/project/edit/variable-uses.ts';
 import { type BindPlan, planBinds } from '../../../shared/project/resolve/bind-conflicts.ts';
 import type { StorageChange } from '../../../shared/project/resolve/binds.ts';
 import { desiredFiles, withFileVersions } from '../../../shared/project/resolve/desired-files.ts';
-import { existingNetworkNotes } from '../../../shared/project/resolve/existing-networks.ts';
+import { networkDifferences } from '../../../shared/project/resolve/existing-networks.ts';
 import { hostPathNotes } from '../../../shared/project/resolve/host-path-notes.ts';
 import { heldImagesOf } from '../../../shared/project/resolve/image-choice.ts';
 import { withLiveSettings } from '../../../shared/project/resolve/live-settings.ts';
 import type { ReplicationSteps } from '../../../shared/project/resolve/replication.ts';
 import { skippedInputsOf, skippedLinksOf } from '../../../shared/project/resolve/skipped-inputs.ts';
+import { volumeDriverRefusals } from '../../../shared/project/resolve/volume-drivers.ts';
 import { type DifferenceLine, differenceOf } from '../../../shared/project/steps/io/difference.ts';
 import { changesService } from '../../../shared/project/steps/release.ts';
-import { recordingMeaning, type Step, stepsBetween } from '../../../shared/project/steps/steps.ts';
+import {
+  recordingMeaning,
+  type Step,
+  startsTasks,
+  stepsBetween,
+} from '../../../shared/project/steps/steps.ts';
 import {
   clusterVolumesIn,
   volumeSteps,
   withVolumes,
 } from '../../../shared/project/steps/volume-steps.ts';
 import { generationFindings } from '../../../shared/project/values/findings.ts';
-import type { SkippedInput } from '../../../shared/project/verdict/inputs.ts';
+import { type SkippedInput, unappliedRefusals } from '../../../shared/project/verdict/inputs.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { bytesIn } from '../../files/io/input-file.ts';
@@ -59,6 +66,8 @@ export type StackChange = Readonly<{
   conversions: ReplicationSteps['conversions'];
   needs: readonly Need[];
   skipped: readonly SkippedInput[];
+  /** A message with the remedy for each requested setting that cannot be applied. */
+  refusals: readonly string[];
   /** The variables that the files use without a value and without a default. */
   unsetVariables: readonly string[];
   /** The variables of `x-generate` whose first value comes from the shell or an env file. */
@@ -128,10 +137,6 @@ export async function stackChange(
     storage.shipments.flatMap(({ update }) => update ?? []),
     loaded.fileChoices,
   );
-  const skipped = [
-    ...skippedInputsOf(wanted, binds.findings),
-    ...skippedLinksOf(storage.shipments, wanted.services),
-  ];
   const updated = withRestarts(
     steps,
     binds.restarts.filter((name) => specs.some(({ Name }) => Name === name)),
@@ -141,6 +146,12 @@ export async function stackChange(
   const serviceSteps = [...updated, ...reruns].map((step) =>
     recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
   );
+  const starting = new Set(serviceSteps.filter(startsTasks).map(({ name }) => name));
+  const skipped = [
+    ...skippedInputsOf(wanted, starting, binds.findings),
+    ...skippedLinksOf(storage.shipments, wanted.services),
+  ];
+  const ofNetworks = networkDifferences(after.networks, networks);
   const transition = transitionOf(specs, serviceSteps, networkNames, replication.names);
   const ignored = [...reruns.map(({ name }) => name), ...others];
   const variables =
@@ -165,6 +176,13 @@ export async function stackChange(
     conversions: replication.conversions,
     needs: after.needs,
     skipped,
+    refusals: [
+      ...refusalsIn(project.notes),
+      ...ofNetworks.refusals,
+      ...volumeDriverRefusals(specs, after.services),
+      ...unappliedRefusals(skipped),
+      ...binds.refusals,
+    ],
     unsetVariables: project.unsetVariables ?? [],
     adoptedVariables: source.generation.adopted,
     planInput: {
@@ -204,7 +222,7 @@ export async function stackChange(
         ...binds.notes,
         ...hostPathNotes(transition, mountPathOf(source.directory), ignored).map(printable),
       ],
-      ofOtherObjects: [...volumes.notes, ...existingNetworkNotes(after.networks, networks)],
+      ofOtherObjects: [...volumes.notes, ...ofNetworks.notes],
     }),
     services: [...inFile],
     specs: after.services,

@@ -12,7 +12,6 @@ import {
 } from '../../../shared/project/steps/release.ts';
 import { foreignVolumeText } from '../../../shared/project/steps/release-limits.ts';
 import { claimsOf, type Step } from '../../../shared/project/steps/steps.ts';
-import { unappliedRefusals } from '../../../shared/project/verdict/inputs.ts';
 import { isOutsideError, missingFile, missingNetwork } from '../../../shared/reasons/outside.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -45,7 +44,7 @@ export async function checkChange(
     findingsOf(engine, change, facts, keepsData),
   ]);
   return {
-    refusals: [...unappliedRefusals(change.skipped), ...change.binds.refusals, ...refusals],
+    refusals: [...change.refusals, ...refusals],
     warnings,
     findings,
   };

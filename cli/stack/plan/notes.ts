@@ -3,7 +3,7 @@ import { specInLabels } from '../../../shared/model/autoscale/labels.ts';
 import { queueWarnings } from '../../../shared/model/autoscale/queue-warnings.ts';
 import { reservationWarnings } from '../../../shared/model/service/reservation-warnings.ts';
 import { labelWarnings } from '../../../shared/model/service/service-labels.ts';
-import { noteText } from '../../../shared/project/compose/check.ts';
+import { noteText, warningsIn } from '../../../shared/project/compose/check.ts';
 import {
   groupDiscoveryNotes,
   groupSuggestions,
@@ -45,7 +45,7 @@ export function notesOf(
   const sockets = socketNotes(services).map(printable);
   const traefik = traefikNotes(stack, services).map(printable);
   const notes = [
-    ...project.notes.map(noteText),
+    ...warningsIn(project.notes),
     ...meanings.notes,
     ...staleImageNotes(project.tree, builds, meanings.meaningOf),
     ...unbuilt,

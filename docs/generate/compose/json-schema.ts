@@ -1,5 +1,6 @@
 // Builds the parts of a JSON Schema (draft 7). They accept what the loader accepts, including empty values and variables.
 import type { Shape } from '../../../shared/project/compose/shape.ts';
+import { descriptionOfKey } from '../../../shared/project/compose/unapplied-keys.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 
 type Schemas = Readonly<Record<string, JsonSchema>>;
@@ -72,8 +73,9 @@ export function schemaOf(shape: Shape, path: string, extensionsAt: ExtensionsAt)
       return anyOf(...shape.of.map((of) => inner(of)));
     case 'by-meaning':
       return inner(shape.compose);
+    case 'unapplied':
+      return { description: descriptionOfKey(path) };
     case 'idle':
-      return { description: `Has no effect in a cluster${shape.instead && `: ${shape.instead}`}.` };
     case 'anything':
       return {};
     default:

@@ -19,11 +19,27 @@ import type { Shape, Word } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
 import { REPLICATE_KEY } from './x-replicate.ts';
 
-/** A message about a location in a Compose file. `isStanding` marks a setting that is valid in Compose, and is not a mistake. */
-export type Note = Readonly<{ place: Place; path: string; text: string; isStanding?: boolean }>;
+/** A message about a location in a Compose file. */
+export type Note = Readonly<{
+  place: Place;
+  path: string;
+  text: string;
+  /** Marks a setting that is valid in Compose, and is not a mistake. */
+  isStanding?: boolean;
+  /** Marks a setting without which the file must not be deployed. Other commands can still read the file. */
+  refuses?: boolean;
+}>;
 
 export const noteText = ({ place, path, text }: Note) =>
   printable(`${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`);
+
+/** Returns the reasons for which a file must not be deployed. */
+export const refusalsIn = (notes: readonly Note[]): string[] =>
+  notes.filter(({ refuses }) => refuses).map(noteText);
+
+/** Returns the texts of the notes that do not prevent a deployment. */
+export const warningsIn = (notes: readonly Note[]): string[] =>
+  notes.filter(({ refuses }) => !refuses).map(noteText);
 
 /**
  * The result of validating a Compose file. `faults` are errors. `idle` are warnings about keys that have no effect and
@@ -90,11 +106,11 @@ function checkAs(file: Node, root: Shape, meaningOf: MeaningOf): Findings {
     const { value, place } = node;
     const fault = (text: string) => faults.push({ place, path, text });
     if (shape.kind === 'idle') {
-      const instead = shape.instead === '' ? '' : `: ${shape.instead}`;
-      idle.push({ place, path, text: `has no effect in a cluster${instead}`, isStanding: true });
+      const text = `has no effect in a cluster: ${shape.instead}`;
+      idle.push({ place, path, text, isStanding: true });
       return;
     }
-    if (value === null || shape.kind === 'anything') return;
+    if (value === null || shape.kind === 'anything' || shape.kind === 'unapplied') return;
     switch (shape.kind) {
       case 'by-meaning':
         visit(node, meaning === 'swarm' ? shape.swarm : shape.compose, path);
@@ -182,7 +198,7 @@ function checkAs(file: Node, root: Shape, meaningOf: MeaningOf): Findings {
 }
 
 /** Removes duplicate notes, which occur when services share a section through a YAML anchor. */
-function once(notes: readonly Note[]): readonly Note[] {
+export function once(notes: readonly Note[]): readonly Note[] {
   const keyOf = ({ place, path, text }: Note) =>
     `${placeText(place)} ${path.slice(path.lastIndexOf('.') + 1)} ${text}`;
   return [...new Map(notes.toReversed().map((note) => [keyOf(note), note])).values()].toReversed();

@@ -2,12 +2,11 @@ import { isRemoteContext } from '../../docker/build-context.ts';
 import { isShoalError, messageOf, ShoalError } from '../../errors.ts';
 import { parseJson } from '../../json/fields.ts';
 import { canonicalService } from './canonical.ts';
-import { check, type Note, noteText } from './check.ts';
+import { check, type Note, noteText, once } from './check.ts';
 import { withServiceReferences } from './container-references.ts';
 import { parseDotenv } from './dotenv.ts';
 import { atFile, withEnvironment } from './environment.ts';
 import { interpolated, type Variables } from './interpolate.ts';
-import { limitNotes } from './limit-notes.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { mergedFiles, mergedServices, pairsAsMapping, withIncluded } from './merge-files.ts';
 import { mistakeNotes, type PathNote } from './mistake-notes.ts';
@@ -33,7 +32,9 @@ import { absolutePath, directoryOf, homeOf, mountPathOf } from './paths.ts';
 import { seccompFile } from './privileges.ts';
 import { isTree, PlaceError, type Tree } from './reader.ts';
 import { withValidServiceKeys } from './service-keys.ts';
+import { unappliedKeys } from './unapplied-keys.ts';
 import { type UnsetVariable, unsetHint } from './unset-variables.ts';
+import { unusedPoolNotes } from './unused-pools.ts';
 import { withVolumesFrom } from './volumes-from.ts';
 import { withPosixBindSources } from './windows-binds.ts';
 
@@ -62,7 +63,7 @@ export type LoadOptions = Readonly<{
 export type Loaded = Readonly<{
   /** The merged file, with variables, anchors, `extends`, `include`, `env_file` and relative paths resolved. */
   tree: Tree;
-  /** Warnings about keys that have no effect and values that are likely to be misread. */
+  /** The keys that are not applied, and the values that are likely to be misread. */
   notes: readonly Note[];
   /** The absolute paths of the bind sources that the files give as relative paths. */
   relativeSources: ReadonlySet<string>;
@@ -150,12 +151,15 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
       throw errorAt(placeOf(error.path), error.message + hint);
     }
   };
-  const limits = reading((): PathNote[] => [...limitNotes(tree), ...mistakeNotes(tree)]).map(
+  const limits = reading((): PathNote[] => [...unusedPoolNotes(tree), ...mistakeNotes(tree)]).map(
     ({ path, at = path, text }) => ({ path, text, place: placeOf(at) }),
+  );
+  const unapplied = reading(() => unappliedKeys(tree)).map(
+    (key): Note => ({ ...key, place: placeOf(key.path), isStanding: !key.refuses }),
   );
   return {
     tree,
-    notes: [...notes, ...idle, ...limits],
+    notes: [...notes, ...once(unapplied), ...idle, ...limits],
     relativeSources,
     buildSecrets: buildSecretsOf(canonical),
     inactiveProfiles,

@@ -10,11 +10,8 @@ export function readPrivileges(options: readonly string[]): PrivilegesJson {
   return all;
 }
 
-/** Returns a warning if services do not support the security option. */
-export function securityRemark(option: string): string | undefined {
-  return (seccompFile(option) ?? privilegeOf(option, {})) === undefined
-    ? 'has no effect in a cluster: services support only no-new-privileges, seccomp, label and apparmor=unconfined'
-    : undefined;
+export function isSupportedSecurityOption(option: string): boolean {
+  return (seccompFile(option) ?? privilegeOf(option, {})) !== undefined;
 }
 
 /**

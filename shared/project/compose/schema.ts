@@ -1,8 +1,5 @@
 import { COPY_MODES } from '../../model/volume/copies.ts';
-import { isSupportedNetworkMode } from './network-mode.ts';
 import { shortPorts } from './ports.ts';
-import { securityRemark } from './privileges.ts';
-import { parsePullPolicy } from './pull-policy.ts';
 import {
   anything,
   byMeaning,
@@ -23,14 +20,13 @@ import {
   type Shape,
   text,
   texts,
+  unapplied,
 } from './shape.ts';
 import { SINGLE_NODE_KEY } from './single-node.ts';
 import { CLUSTER_SPEC, CLUSTER_SPEC_KEY } from './x-cluster-spec.ts';
 import { COPIES_KEY } from './x-copies.ts';
 import { REPLICATE_KEY, VOLUME_REPLICATE } from './x-replicate.ts';
 import { SHARED_KEY } from './x-shared.ts';
-
-const RESOURCES = 'set deploy.resources';
 
 const ACCEPT_CHANGES = 'to apply it to this existing service, deploy with --accept-changes';
 const OPEN = `the port is open on all addresses of all hosts; ${ACCEPT_CHANGES}`;
@@ -39,19 +35,13 @@ const EVERYWHERE = `specifies a host address, which has no effect in a cluster: 
 /** The shape of a key that gives access to the host. An existing service keeps its privileges until the user accepts the change. */
 const hostAccess = (shape: Shape) => byMeaning(shape, ignored(ACCEPT_CHANGES));
 
-const hostNamespace = remarked((mode) =>
-  ['host', 'private', ''].includes(mode)
-    ? undefined
-    : 'has no effect in a cluster: only "host" is supported',
-);
-
 const deviceRequests = list(
   keys({
     capabilities: list(text),
     count: text,
     device_ids: list(text),
     driver: text,
-    options: ignored(),
+    options: unapplied,
   }),
 );
 
@@ -120,8 +110,6 @@ const files = list(
 const extraHosts = either(list(text), map(texts));
 const ulimits = map(either(number, keys({ soft: number, hard: number })));
 
-const ATTESTATIONS = 'for attestations, build and push the image with "docker compose build"';
-
 const build = keys({
   context: text,
   dockerfile: text,
@@ -136,13 +124,13 @@ const build = keys({
   no_cache_filter: texts,
   additional_contexts: pairs,
   network: text,
-  provenance: ignored(ATTESTATIONS),
-  sbom: ignored(ATTESTATIONS),
+  provenance: unapplied,
+  sbom: unapplied,
   pull: flag,
   target: text,
   shm_size: bytes,
   extra_hosts: extraHosts,
-  isolation: ignored('the option applies only to Windows'),
+  isolation: unapplied,
   privileged: flag,
   secrets: files,
   tags: list(text),
@@ -151,47 +139,47 @@ const build = keys({
 });
 
 const service = keys({
-  annotations: ignored('use labels'),
-  attach: ignored(),
-  blkio_config: ignored(),
+  annotations: unapplied,
+  attach: unapplied,
+  blkio_config: unapplied,
   build: either(text, build),
   cap_add: list(text),
   cap_drop: list(text),
   cgroup: hostAccess(text),
-  cgroup_parent: ignored(),
-  cgroupns_mode: ignored(),
+  cgroup_parent: unapplied,
+  cgroupns_mode: unapplied,
   command: texts,
   configs: files,
   container_name: text,
-  cpu_count: ignored(RESOURCES),
-  cpu_percent: ignored(RESOURCES),
+  cpu_count: unapplied,
+  cpu_percent: unapplied,
   cpu_period: number,
   cpu_quota: number,
-  cpu_rt_period: ignored(),
-  cpu_rt_runtime: ignored(),
+  cpu_rt_period: unapplied,
+  cpu_rt_runtime: unapplied,
   cpu_shares: count,
   cpus: number,
-  cpuset: ignored(RESOURCES),
-  credential_spec: ignored('the option applies only to Windows'),
+  cpuset: unapplied,
+  credential_spec: unapplied,
   depends_on: either(
     list(text),
     map(
       keys({
         condition: choice('service_started', 'service_healthy', 'service_completed_successfully'),
         required: flag,
-        restart: ignored('failed tasks are replaced automatically'),
+        restart: unapplied,
       }),
     ),
   ),
   deploy,
   ...EXTENSIONS,
-  develop: ignored(),
+  develop: unapplied,
   device_cgroup_rules: hostAccess(list(text)),
   devices: hostAccess(list(either(text, keys({ source: text, target: text, permissions: text })))),
   dns: texts,
   dns_opt: list(text),
   dns_search: texts,
-  domainname: ignored('include the domain in hostname'),
+  domainname: unapplied,
   entrypoint: texts,
   env_file: either(
     text,
@@ -200,7 +188,7 @@ const service = keys({
   environment: pairs,
   expose: list(text),
   extends: either(text, keys({ service: text, file: text })),
-  external_links: ignored('attach both services to one network'),
+  external_links: unapplied,
   extra_hosts: extraHosts,
   gpus: hostAccess(either(choice('all'), deviceRequests)),
   group_add: list(text),
@@ -208,46 +196,38 @@ const service = keys({
   hostname: text,
   image: text,
   init: flag,
-  ipc: hostAccess(hostNamespace),
-  isolation: ignored('the option applies only to Windows'),
+  ipc: hostAccess(text),
+  isolation: unapplied,
   label_file: texts,
   labels: pairs,
   links: list(text),
   logging: keys({ driver: text, options: map(text) }),
-  mac_address: ignored(),
+  mac_address: unapplied,
   mem_limit: bytes,
   mem_reservation: bytes,
   mem_swappiness: number,
   memswap_limit: text,
-  models: ignored(),
-  network_mode: hostAccess(
-    remarked((mode) =>
-      mode === '' || mode.startsWith('container:') || isSupportedNetworkMode(mode)
-        ? undefined
-        : 'has no effect in a cluster: use host, none, bridge or service:NAME',
-    ),
-  ),
+  models: unapplied,
+  network_mode: hostAccess(text),
   networks: either(
     list(text),
     map(
       keys({
         aliases: list(text),
         driver_opts: map(text),
-        gw_priority: ignored(),
+        gw_priority: unapplied,
         interface_name: text,
-        ipv4_address: ignored(
-          'task addresses are assigned automatically: connect by the service name',
-        ),
-        ipv6_address: ignored(),
-        link_local_ips: ignored(),
-        mac_address: ignored(),
-        priority: ignored(),
+        ipv4_address: unapplied,
+        ipv6_address: unapplied,
+        link_local_ips: unapplied,
+        mac_address: unapplied,
+        priority: unapplied,
       }),
     ),
   ),
-  oom_kill_disable: ignored(),
+  oom_kill_disable: unapplied,
   oom_score_adj: number,
-  pid: hostAccess(hostNamespace),
+  pid: hostAccess(text),
   pids_limit: number,
   platform: text,
   ports: list(
@@ -259,17 +239,17 @@ const service = keys({
         ),
       ),
       keys({
-        app_protocol: ignored(),
+        app_protocol: unapplied,
         host_ip: byMeaning(text, ignored(OPEN)),
         mode: choice('ingress', 'host'),
-        name: ignored(),
+        name: unapplied,
         protocol: choice('tcp', 'udp', 'sctp'),
         published: text,
         target: count,
       }),
     ),
   ),
-  post_start: ignored("run the command from the service's entrypoint"),
+  post_start: unapplied,
   pre_start: byMeaning(
     list(
       keys({
@@ -290,39 +270,35 @@ const service = keys({
     keys({
       command: texts,
       environment: pairs,
-      privileged: ignored('the command has the privileges of the service'),
-      user: ignored('the command runs as the user of the service'),
+      privileged: unapplied,
+      user: unapplied,
       working_dir: text,
     }),
   ),
   privileged: hostAccess(flag),
   profiles: list(text),
-  provider: ignored(),
-  pull_policy: remarked((policy) =>
-    parsePullPolicy(policy) === undefined
-      ? 'is ignored: expected always, missing, never, build, daily, weekly or every_DURATION'
-      : undefined,
-  ),
-  pull_refresh_after: ignored('use pull_policy: every_DURATION'),
+  provider: unapplied,
+  pull_policy: text,
+  pull_refresh_after: unapplied,
   read_only: flag,
   restart: text,
-  runtime: ignored(),
+  runtime: unapplied,
   scale: count,
   secrets: files,
-  security_opt: list(remarked(securityRemark)),
+  security_opt: list(text),
   shm_size: bytes,
   stdin_open: flag,
   stop_grace_period: duration,
   stop_signal: text,
-  storage_opt: ignored(),
+  storage_opt: unapplied,
   sysctls: pairs,
   tmpfs: texts,
   tty: flag,
   ulimits,
-  use_api_socket: ignored('bind-mount /var/run/docker.sock with volumes'),
+  use_api_socket: unapplied,
   user: text,
-  userns_mode: ignored(),
-  uts: ignored(),
+  userns_mode: unapplied,
+  uts: unapplied,
   volumes: list(
     either(
       text,
@@ -331,17 +307,17 @@ const service = keys({
           create_host_path: flag,
           propagation: text,
           recursive: choice('enabled', 'disabled', 'writable', 'readonly'),
-          selinux: ignored(),
+          selinux: unapplied,
         }),
         consistency: text,
-        image: ignored(),
+        image: unapplied,
         read_only: flag,
         source: text,
         target: text,
         tmpfs: keys({ size: bytes, mode: fileMode }),
         type: choice('volume', 'bind', 'tmpfs', 'cluster', 'npipe', 'image'),
         volume: keys({
-          labels: ignored('set the labels in the top-level "volumes" section'),
+          labels: unapplied,
           nocopy: flag,
           subpath: text,
         }),
@@ -366,7 +342,7 @@ const content = {
   template_driver: text,
 };
 
-/** The schema of the Compose Specification. Keys that have no effect in a cluster are marked with `ignored`. */
+/** The schema of the Compose Specification. `unapplied-keys.ts` classifies the keys that are marked with `unapplied`. */
 export const COMPOSE: Shape = keys({
   version: text,
   name: text,
@@ -374,7 +350,7 @@ export const COMPOSE: Shape = keys({
   services: map(service),
   [SINGLE_NODE_KEY]: text,
   [REPLICATE_KEY]: flag,
-  models: ignored(),
+  models: unapplied,
   networks: map(
     keys({
       attachable: flag,
@@ -384,7 +360,7 @@ export const COMPOSE: Shape = keys({
           : undefined,
       ),
       driver_opts: map(text),
-      enable_ipv4: ignored(),
+      enable_ipv4: unapplied,
       enable_ipv6: flag,
       external,
       internal: flag,

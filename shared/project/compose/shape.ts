@@ -15,7 +15,9 @@ export type Shape =
   | Readonly<{ kind: 'anything' }>
   /** A key of a service whose shape depends on the service's meaning. See `meaning.ts`. */
   | Readonly<{ kind: 'by-meaning'; compose: Shape; swarm: Shape }>
-  /** A key that is in the specification but has no effect in a cluster. `instead` suggests an alternative. */
+  /** A key that no service can have. `unapplied-keys.ts` has its note or its refusal. */
+  | Readonly<{ kind: 'unapplied' }>
+  /** A key that has no effect with the Swarm meaning. `instead` is the remedy. */
   | Readonly<{ kind: 'idle'; instead: string }>;
 
 export const text: Shape = { kind: 'word', word: 'text' };
@@ -45,7 +47,8 @@ export const byMeaning = (compose: Shape, swarm: Shape): Shape => ({
   compose,
   swarm,
 });
-export const ignored = (instead = ''): Shape => ({ kind: 'idle', instead });
+export const ignored = (instead: string): Shape => ({ kind: 'idle', instead });
+export const unapplied: Shape = { kind: 'unapplied' };
 
 export const texts = either(text, list(text));
 /** A mapping, or a list of `KEY=value` strings. */

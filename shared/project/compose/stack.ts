@@ -5,7 +5,6 @@ import { STACK_LABEL } from '../../labels/names.ts';
 import { REPLICATED_DRIVER, sourceOfGroup } from '../../model/volume/cluster-mounts.ts';
 import { effectiveOptions } from '../../model/volume/volume-options.ts';
 import { extraNames } from './aliases.ts';
-import { unusedPools } from './limit-notes.ts';
 import { ALL_COMPOSE, type MeaningOf } from './meaning.ts';
 import { portsWithSeveralAddresses } from './read-ports.ts';
 import { isOneShot } from './read-restart.ts';
@@ -13,6 +12,7 @@ import { readService } from './read-service.ts';
 import { Entry, invalidValue, isFilled, isTree, type Tree } from './reader.ts';
 import { onSingleNode } from './single-node.ts';
 import type { StackContext } from './stack-context.ts';
+import { unusedPools } from './unused-pools.ts';
 import { checkValueSizes } from './value-size.ts';
 import { clusterKindOf, readClusterSpec } from './x-cluster-spec.ts';
 

@@ -16,15 +16,19 @@ export function withVolumesFrom(file: Node, meaningOf: MeaningOf, notes: Note[])
     const inherited = itemsOf(childOf(service, 'volumes_from')).flatMap((entry, index) => {
       const path = `services.${name}.volumes_from[${index}]`;
       const note = (text: string) => notes.push({ place: entry.place, path, text });
+      const refuse = (text: string) =>
+        notes.push({ place: entry.place, path, text: `cannot be applied: ${text}`, refuses: true });
       const [source = '', mode] = String(entry.value).split(':');
       if (childOf(services, source) === undefined) {
-        note('has no effect in a cluster: it must name a service of this file');
+        refuse('it names no service of this file. Replace it with the volumes, marked as external');
         return [];
       }
       if (users.includes(source)) throw errorAt(entry.place, `${path} forms a cycle`);
       const all = volumesOf(source, [...users, source]);
       const shared = all.filter((volume) => partsOf(volume).source !== '');
-      if (shared.length === 0 || shared.length < all.length)
+      if (shared.length === 0)
+        refuse(`${source} has no named volume or bind. Give its shared directories named volumes`);
+      else if (shared.length < all.length)
         note(`shares only the named volumes and binds of ${source}, not its anonymous volumes`);
       return mode === 'ro' ? shared.map(readOnly) : shared;
     });

@@ -26,6 +26,7 @@ export type Deployed = Readonly<{
   stored: Source | undefined;
   /** The names of the networks by their IDs. */
   networks: ReadonlyMap<string, string>;
+  existingNetworks: readonly NetworkJson[];
   files: Readonly<Record<'secret' | 'config', readonly FileJson[]>>;
   volumes: readonly ClusterVolumeBody[];
   /** The branch that the stack follows. */
@@ -49,6 +50,7 @@ export async function readDeployed(api: ClusterApi, stack: string): Promise<Depl
     live,
     stored: release && !isReplaced(release, live) ? release.Source : undefined,
     networks: new Map(networks.map(({ Id, Name }) => [Id, Name])),
+    existingNetworks: networks,
     files: { secret, config },
     volumes: clusterVolumesIn(Volumes),
     git,

@@ -100,11 +100,6 @@ export function serviceSteps(
     const replaces = step.replaces || !sameValue(next.TaskTemplate, current.TaskTemplate);
     return [{ ...step, replaces, change }];
   });
-  for (const network of after.networks) {
-    const earlier = before?.networks.find(({ Name }) => Name === network.Name);
-    if (earlier && existing.has(network.Name) && !sameValue(earlier, network))
-      notes.push(`network ${network.Name} keeps its settings, because a network cannot be changed`);
-  }
   return { steps, specs: [...specs.values()], notes, errors };
 }
 

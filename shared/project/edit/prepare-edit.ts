@@ -1,19 +1,21 @@
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { isShoalError, messageOf } from '../../errors.ts';
 import { SHIPPED_LABEL } from '../../labels/names.ts';
+import { sameValue } from '../../model/equal.ts';
 import { isShipmentName } from '../../model/secret/versions.ts';
 import { emptyDirectory } from '../../shipped/archive.ts';
-import { noteText } from '../compose/check.ts';
+import { refusalsIn, warningsIn } from '../compose/check.ts';
 import { type MeaningOf, meaningOfSpec, writableMeanings } from '../compose/meaning.ts';
 import { absolutePath, mountPathOf } from '../compose/paths.ts';
 import type { PullPolicy } from '../compose/pull-policy.ts';
-import type { Need, Stack } from '../compose/stack.ts';
+import type { Need, NetworkBody, Stack } from '../compose/stack.ts';
 import type { Finding } from '../plan/findings.ts';
 import { findingText } from '../plan/text.ts';
 import { recordsOf } from '../resolve/bind-records.ts';
 import type { BindFiles, Project } from '../resolve/client.ts';
 import { type ConvertedStack, StackConverter } from '../resolve/converter.ts';
 import { namesOfFiles, withFileVersions } from '../resolve/desired-files.ts';
+import { networkDifferences } from '../resolve/existing-networks.ts';
 import type { Adoption } from '../resolve/existing-volumes.ts';
 import type { ContentVersion } from '../resolve/file-version.ts';
 import { imageOf, withChosenImage } from '../resolve/image-choice.ts';
@@ -23,9 +25,10 @@ import { separateCopyNotes } from '../resolve/place-groups.ts';
 import { publishedServices, withoutBuilds } from '../resolve/published-images.ts';
 import { replicationSteps } from '../resolve/replication.ts';
 import { shipmentCreations } from '../resolve/shipments.ts';
-import { unavailableImage } from '../resolve/skipped-inputs.ts';
+import { skippedImage } from '../resolve/skipped-inputs.ts';
 import { socketNotes } from '../resolve/socket-notes.ts';
 import type { SummaryLine } from '../resolve/summary-line.ts';
+import { volumeDriverRefusals } from '../resolve/volume-drivers.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { type DifferenceLine, specDifference } from '../steps/io/difference.ts';
 import { MAX_SOURCE_BYTES, sourceBytes } from '../steps/release-limits.ts';
@@ -158,6 +161,7 @@ export class EditPreparer {
     const files = edited && (await editedFiles(old, edited, context));
     const errors = [
       ...read.errors,
+      ...refusalsIn(edited?.project.notes ?? []),
       ...(edited ? buildErrors(old?.project, edited.project) : []),
       ...(files?.errors ?? []),
       ...(sourceBytes(source) > MAX_SOURCE_BYTES
@@ -174,8 +178,13 @@ export class EditPreparer {
 
     const before = old && (await this.#convert(old, files.before));
     const after = await this.#convert(edited, files.after);
-    const refusals = imageRefusals(before, after);
-    if (refusals.length > 0) return { errors: refusals, missingFiles: [] };
+    // A generated file lacks the settings of its networks, so only the edited ones are requests.
+    const isRequested = (network: NetworkBody) =>
+      !source.Generated || !before?.networks.some((one) => sameValue(one, network));
+    const networks = networkDifferences(
+      after.networks.filter(isRequested),
+      this.#deployed.existingNetworks,
+    );
     const pinned = this.#withDigests(before, after, edited.project);
     const services = serviceSteps(
       this.#deployed,
@@ -183,7 +192,13 @@ export class EditPreparer {
       [before, pinned],
       this.#meaningOf(source),
     );
-    if (services.errors.length > 0) return { errors: services.errors, missingFiles: [] };
+    const refusals = [
+      ...services.errors,
+      ...networks.refusals,
+      ...volumeDriverRefusals(this.#deployed.live, services.specs),
+      ...imageRefusals(before, after),
+    ];
+    if (refusals.length > 0) return { errors: refusals, missingFiles: [] };
     const volumes = volumeSteps(after.volumes, this.#deployed.volumes);
     const { live } = this.#deployed;
     const replicated = { stack, project: edited.project, services: after.services, live };
@@ -237,7 +252,8 @@ export class EditPreparer {
         ({ text }) => !before?.storage.summary.some((line) => line.text === text),
       ),
       notes: [
-        ...edited.project.notes.map(noteText),
+        ...warningsIn(edited.project.notes),
+        ...networks.notes,
         ...notes,
         ...isNew(({ storage }) => storage.notes),
         ...isNew(({ storage }) => separateCopyNotes(storage.separate, replication.names)),
@@ -369,13 +385,12 @@ function keepsImage(before: Stack | undefined, spec: ServiceSpecJson): boolean {
   return imageOf(spec) === imageOf(before?.services.find(({ Name }) => Name === spec.Name));
 }
 
-/** Returns a refusal for each service with data that an edit would stop for an image that cannot be pulled. */
+/** Returns a refusal for each image that an edit introduces, and that could not be looked up. */
 function imageRefusals(before: Stack | undefined, { services, images }: ConvertedStack): string[] {
-  const remedy =
-    "Check the image's name and its registry. If the service has the login for that registry, or only other nodes can pull the image, set pull_policy: missing";
+  const remedies = { login: '', withoutLookup: 'set pull_policy: missing' };
   const inputs = services.flatMap((spec) => {
     const choice = keepsImage(before, spec) ? undefined : images.get(spec.Name);
-    return (choice && unavailableImage(spec.Name, choice, remedy)) ?? [];
+    return (choice && skippedImage(spec.Name, choice, true, remedies)) ?? [];
   });
   return unappliedRefusals(inputs);
 }

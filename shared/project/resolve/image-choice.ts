@@ -34,10 +34,12 @@ export type ImageChoice = Readonly<{
   image: FoundImage;
   /** Set if the tag has moved in its registry, and the service stays on its digest because of its data or its policy. */
   heldBy?: HeldImage['heldBy'];
-  /** Why the registry could not be asked about a tag of which the cluster already has an image. */
+  /** Why the registry could not be asked about a tag that the stack runs, or of which a node has an image. */
   problem?: string;
   /** With `problem`, whether the tag is known to have moved, or the policy is `always`. */
   isRequired?: boolean;
+  /** With `problem`, whether new tasks would run an image that the cluster already has, instead of pulling the tag. */
+  usesCopy?: boolean;
   /** Why the registry has not provided a new tag of a service with data, if no node has that tag either. */
   unavailable?: string;
   /** The time to record with a new digest, for a policy that has an interval. */
@@ -110,8 +112,11 @@ export class ImageChooser {
     const heldBy = () => this.#heldBy(tag, policy, source);
     if (this.#rules.resolve === 'never') return (await heldBy()) ? kept : { image: named(tag) };
     const current = await this.#lookups.current(tag, policy === 'never' ? 'nodes' : 'digest');
-    if ('problem' in current)
-      return (await heldBy()) ? kept : { ...kept, ...current, isRequired: policy === 'always' };
+    if ('problem' in current) {
+      if (await heldBy()) return kept;
+      const usesCopy = imageOf(source).includes('@') || (await this.#isOnNodes(tag));
+      return { ...kept, ...current, isRequired: policy === 'always', usesCopy };
+    }
     if (digestOfName(current.name) === digestOfName(imageOf(source))) return kept;
     // The user has built or loaded this image, which no policy prevents.
     if (current.isLocal) return { image: current };
@@ -140,6 +145,10 @@ export class ImageChooser {
     for (const user of this.#live.filter((each) => runs(each, tag)))
       if (await this.#hasData(user)) return 'data';
     return undefined;
+  }
+
+  async #isOnNodes(tag: string): Promise<boolean> {
+    return 'name' in (await this.#lookups.current(tag, 'nodes'));
   }
 
   /** Data can also be in the container, or in a `VOLUME` for which the service has no mount. */
@@ -176,8 +185,8 @@ export class ImageChooser {
     const found = await this.#lookups.resolve(tag);
     if ('name' in found) return { image: found };
     if (policy === 'missing') return unresolved;
-    if ('name' in (await this.#lookups.current(tag, 'nodes')))
-      return { ...unresolved, ...found, isRequired: policy === 'always' };
+    if (await this.#isOnNodes(tag))
+      return { ...unresolved, ...found, isRequired: policy === 'always', usesCopy: true };
     // Without a copy on a node, the tasks pull the current image or fail. A task with data stops before that pull.
     const live = this.#live.find(({ Name }) => Name === spec.Name);
     const stopsFirst = live && runsReplicas(live) && (await this.#hasData(live));

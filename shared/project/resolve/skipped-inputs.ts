@@ -7,15 +7,29 @@ import type { ImageChoice } from './image-choice.ts';
 import type { Shipment } from './shipments.ts';
 
 const HOLDS = { data: 'an upgrade can convert data', policy: 'the pull policy keeps it' };
-const CLI_REMEDY = `Check the image's name and its registry, and run "shoal login" if that needs a login. If only other nodes can pull the image, use --pull missing`;
 
-/** Returns the inputs of a converted stack that its deployment does not bring up to date. `ofBinds` are the findings of `planBinds`. */
+/** How the user of a client logs in to a registry, and how they deploy without a lookup. */
+export type ImageRemedies = Readonly<{ login: string; withoutLookup: string }>;
+
+const CLI_REMEDIES: ImageRemedies = {
+  login: ', and run "shoal login" if it needs a login',
+  withoutLookup: 'use --pull missing, or set pull_policy: missing',
+};
+
+/**
+ * Returns the inputs of a converted stack that its deployment does not bring up to date. `starting` are the services
+ * that get new tasks, and `ofBinds` are the findings of `planBinds`.
+ */
 export function skippedInputsOf(
   { images }: Pick<ConvertedStack, 'images'>,
+  starting: ReadonlySet<string>,
   ofBinds: readonly Finding[] = [],
 ): SkippedInput[] {
   return [
-    ...[...images].flatMap(([service, choice]) => skippedImage(service, choice) ?? []),
+    ...[...images].flatMap(
+      ([service, choice]) =>
+        skippedImage(service, choice, starting.has(service), CLI_REMEDIES) ?? [],
+    ),
     ...ofBinds.flatMap(skippedFiles),
   ];
 }
@@ -63,24 +77,22 @@ function skippedFiles(finding: Finding): SkippedInput[] {
   return held(finding.services, name, `the tasks' version on ${finding.nodes.join(', ')} is kept`);
 }
 
-/** Returns the input that refuses a deployment if a service would stop for an image that is `unavailable`. */
-export function unavailableImage(
+/** A failed lookup refuses a deployment that starts tasks, because these would run an old image with the new settings. */
+export function skippedImage(
   service: string,
-  { image, unavailable }: ImageChoice,
-  remedy: string,
+  { image, heldBy, problem, isRequired, usesCopy, unavailable }: ImageChoice,
+  startsTasks: boolean,
+  { login, withoutLookup }: ImageRemedies,
 ): SkippedInput | undefined {
-  if (unavailable === undefined) return undefined;
-  const reason = `no node has it, and the service would stop before its pull: ${unavailable}. ${remedy}`;
-  return { service, kind: 'image', name: withoutDigest(image.name), result: 'not-applied', reason };
-}
-
-function skippedImage(service: string, choice: ImageChoice): SkippedInput | undefined {
-  const { image, heldBy, problem, isRequired, unavailable } = choice;
   const input = { service, kind: 'image', name: withoutDigest(image.name) } as const;
   if (heldBy) return { ...input, result: 'held', reason: HOLDS[heldBy] };
-  if (unavailable !== undefined) return unavailableImage(service, choice, CLI_REMEDY);
+  if (unavailable !== undefined) {
+    const reason = `no node has it, and its lookup has failed: ${unavailable}. Check the image's name and its registry${login}. If only other nodes can pull the image, ${withoutLookup}`;
+    return { ...input, result: 'not-applied', reason };
+  }
   if (problem === undefined) return undefined;
-  if (!isRequired) return { ...input, result: 'unchecked', reason: problem };
-  const reason = `${problem}. Deploy again when the registry is available, and run "shoal login" if it needs a login. To deploy with the image that the cluster has, use --pull missing`;
+  if (!isRequired && !(startsTasks && usesCopy))
+    return { ...input, result: 'unchecked', reason: problem };
+  const reason = `${problem}. Deploy again when the registry is available${login}. To deploy with the image that the cluster has, ${withoutLookup}`;
   return { ...input, result: 'not-applied', reason };
 }

@@ -124,4 +124,8 @@ export function hasGeneratedName({ kind, name }: Step): boolean {
   return isFile && (withoutVersion(name) !== name || isShipmentName(name));
 }
 
+/** Reports whether a step creates a service or replaces its tasks. */
+export const startsTasks = (step: Step): boolean =>
+  step.kind === 'create' || (step.kind === 'update' && step.replaces);
+
 export const deploysService = ({ kind }: Step): boolean => kind === 'create' || kind === 'update';

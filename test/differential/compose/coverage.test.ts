@@ -76,7 +76,7 @@ function keysOf(shape: Shape, path: string): { path: string; isIgnored: boolean 
   if (shape.kind === 'map') return keysOf(shape.of, join(path, '*'));
   if (shape.kind !== 'keys') return [];
   return Object.entries(shape.keys).flatMap(([key, value]) => [
-    { path: join(path, key), isIgnored: value.kind === 'idle' },
+    { path: join(path, key), isIgnored: value.kind === 'unapplied' },
     ...keysOf(value, join(path, key)),
   ]);
 }

@@ -108,22 +108,27 @@ test.serial(
 );
 
 test.serial(
-  'a failing registry refuses a pull, and otherwise leaves the image unchecked',
+  'a failing registry refuses a pull or new tasks, and otherwise leaves the image unchecked',
   async (t) => {
     const web = (COMMIT: string) => ({ web: { image: 'acme/site', environment: { COMMIT } } });
     build = 'a';
     await deploy('outage', web('1'));
     const created = specOf('outage_web');
     build = undefined;
-    const refused = await deploy('outage', web('2'), '--pull', 'always');
-    t.is(refused.code, 1);
-    t.regex(
-      refused.stderr,
-      /cannot apply image acme\/site\S* of outage_web: .*toomanyrequests.*--pull missing\nNothing was changed/,
-    );
+    for (const refused of [
+      await deploy('outage', web('1'), '--pull', 'always'),
+      await deploy('outage', web('2')),
+    ]) {
+      t.is(refused.code, 1);
+      t.regex(
+        refused.stderr,
+        /cannot apply image acme\/site\S* of outage_web: .*toomanyrequests.*--pull missing.*\nNothing was changed/,
+      );
+    }
+    t.like(await shoal('stack', 'diff', 'outage'), { code: 1 });
     t.deepEqual(specOf('outage_web'), created);
 
-    const { code, stderr } = await deploy('outage', web('2'));
+    const { code, stderr } = await deploy('outage', { ...web('1'), cache: { image: 'cache' } });
     t.is(code, 0);
     t.regex(
       stderr,

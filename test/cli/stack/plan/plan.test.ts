@@ -345,7 +345,7 @@ test.serial('the first deployment of eight services fits a terminal', async (t) 
   const services = names.map(
     (name) => `  ${name}:
     image: registry.example.com/team/${name}:1.2.3
-    cgroup_parent: app
+    domainname: app
     environment: [${variables}]
     volumes: ["${name}:/var/lib/${name}", "./${name}.conf:/etc/${name}.conf:ro", /tmp/cache]
     ports: [${ports[name] ?? ''}]
@@ -363,7 +363,7 @@ test.serial('the first deployment of eight services fits a terminal', async (t) 
   t.notRegex(stdout, /\[\d+m/);
   const rows = lines.reduce((sum, line) => sum + Math.ceil(line.length / 120), 0);
   t.true(rows <= 40, plan);
-  t.regex(stdout, /^Note: services\.\{web,api,.*\}\.cgroup_parent has no effect/m);
+  t.regex(stdout, /^Note: services\.\{web,api,.*\}\.domainname has no effect/m);
   t.regex(stdout, /^Warning: eight_db publishes the new port 15432:5432/m);
   t.regex(
     stdout,

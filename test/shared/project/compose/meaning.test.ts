@@ -46,7 +46,7 @@ test('an empty entrypoint runs the command without the entrypoint of the image',
     t.deepEqual([container?.Command, container?.Args], [['run', 'it'], undefined]);
   }
   const { notes } = loadFiles({ 'a.yaml': 'services: {a: {image: a, entrypoint: []}}' });
-  t.regex(notes[0]?.text ?? '', /without a command/);
+  t.regex(notes[0]?.text ?? '', /needs a command/);
 });
 
 test('braces in a variable reach the application, unless they refer to the task', (t) => {

@@ -387,7 +387,7 @@ test('security_opt and swap apply to the service, and unsupported options are re
     },
   });
   t.is(notes.length, 1);
-  t.regex(notes.map(noteText).join(), /security_opt.1.* has no effect/);
+  t.regex(notes.map(noteText).join(), /security_opt.1.* cannot be applied/);
   t.throws(() => loadFiles({ main }), { message: /p\.json does not exist/ });
   t.throws(() => loadFiles({ main, 'p.json': 'a' }), { message: /not a JSON seccomp profile/ });
   t.throws(() => stackOf(file('memswap_limit: 1g')), { message: /also set mem_limit/ });

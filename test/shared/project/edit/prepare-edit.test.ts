@@ -506,3 +506,37 @@ test.serial(
     t.is(failureOf('manual'), undefined);
   },
 );
+
+test.serial('the CLI and the dashboard refuse the settings that they cannot apply', async (t) => {
+  const fileWith = ({ keys = '', network = '', volume = '' }) =>
+    `services: {web: {image: "web:1${DIGEST}", volumes: ["v:/v:ro"], ${FAST}, ${keys}}}
+networks: {default: {${network}}}
+volumes: {v: {${volume}}}`;
+  await deploy(await cliChange('fixed', { 'compose.yaml': fileWith({}) }));
+  for (const [parts, refusal] of [
+    [{ keys: 'runtime: runsc' }, /compose.yaml:1: services.web.runtime cannot be applied/],
+    [{ network: 'internal: true' }, /^cannot change internal of .* "name: fixed_default-2"/],
+    [{ volume: 'driver_opts: {type: tmpfs, device: tmpfs}' }, /^cannot change .* volume fixed_v/],
+  ] as const) {
+    const change = await cliChange('fixed', { 'compose.yaml': fileWith(parts) });
+    const { errors } = await prepareEdit(engine, 'fixed', replacing(fileWith({}), fileWith(parts)));
+    for (const refusals of [await refusalsOf(engine, change), errors]) {
+      t.is(refusals.length, 1);
+      t.regex(refusals.join(), refusal);
+    }
+  }
+  const renamed = fileWith({ network: 'internal: true, name: fixed_default-2' });
+  await editStack(engine, 'fixed', replacing(fileWith({}), renamed));
+  const again = await cliChange('fixed', { 'compose.yaml': renamed });
+  t.deepEqual([stepsOf(again), again.refusals], [[], []]);
+
+  // A generated file omits `internal`, which does not request its removal.
+  const plain = fileWith({ network: 'internal: true' });
+  await deploy(await cliChange('inner', { 'compose.yaml': plain }));
+  await engine.remove('/stacks/inner/releases');
+  const edited = await prepareEdit(engine, 'inner', (base) => {
+    t.true(base.Generated);
+    return replacing('/v:ro', '/w:ro')(base);
+  });
+  t.deepEqual(edited.errors, []);
+});

@@ -35,6 +35,8 @@ type World = Readonly<{
   rules?: ImageRules;
   live?: readonly ServiceSpecJson[];
   isLocal?: boolean;
+  /** Whether the deployment creates the service or replaces its tasks. */
+  startsTasks?: boolean;
   isUnreachable?: boolean;
   /** The lookups that fail. */
   failing?: readonly string[];
@@ -60,7 +62,8 @@ async function choose(service: Record<string, unknown>, world: World = {}) {
   );
   const choice = await chooser.choose(specOf('db', service), parsePullPolicy(service.pull_policy));
   const { heldBy, problem, pulledAt, image } = choice;
-  const result = skippedInputsOf({ images: new Map([['db', choice]]) })[0]?.result;
+  const starting = new Set(world.startsTasks ? ['db'] : []);
+  const result = skippedInputsOf({ images: new Map([['db', choice]]) }, starting)[0]?.result;
   return { digest: image.name.split('@')[1], heldBy, problem, pulledAt, lookups, image, result };
 }
 
@@ -117,6 +120,8 @@ test('an unreachable registry is reported only if the service would have been up
 
 const [LIMITED, DOWN] = [['pull'], ['pull', 'digest']];
 const ALWAYS = { pull: 'always' } as const;
+const STARTING = { failing: DOWN, startsTasks: true };
+const UNPINNED = { ...STARTING, live: [specOf('db', WEB)] };
 const TYPO = { ...MYSQL, image: 'mysqll' };
 const replacing = (service: Record<string, unknown>): World => ({
   isUnreachable: true,
@@ -126,6 +131,11 @@ const replacing = (service: Record<string, unknown>): World => ({
 for (const [title, service, world, result] of [
   ['a moved tag at the pull limit', WEB, { failing: LIMITED }, 'not-applied'],
   ['a registry that is down', WEB, { failing: DOWN }, 'unchecked'],
+  ['new tasks without a registry', WEB, STARTING, 'not-applied'],
+  ['those tasks and --pull missing', WEB, { ...STARTING, rules: { pull: 'missing' } }],
+  ['those tasks of a database', MYSQL, STARTING],
+  ['those tasks without a digest', WEB, UNPINNED, 'not-applied'],
+  ['those tasks if they must pull the tag', WEB, { ...UNPINNED, isUnreachable: true }, 'unchecked'],
   ['--pull always without a registry', WEB, { failing: DOWN, rules: ALWAYS }, 'not-applied'],
   [
     '--pull missing at the pull limit',
@@ -134,7 +144,8 @@ for (const [title, service, world, result] of [
     'held',
   ],
   ['a database at the pull limit', MYSQL, { failing: LIMITED }, 'held'],
-  ['a new service with a copy on a node', WEB, { failing: DOWN, live: [] }, 'unchecked'],
+  ['a new service with a copy on a node', WEB, { ...STARTING, live: [] }, 'not-applied'],
+  ['that copy and --pull missing', WEB, { ...STARTING, live: [], rules: { pull: 'missing' } }],
   ['that copy and --pull always', WEB, { failing: DOWN, live: [], rules: ALWAYS }, 'not-applied'],
   ['an image that its tasks must pull', WEB, { isUnreachable: true, live: [], rules: ALWAYS }],
   ['a mistyped image of a database', TYPO, replacing(MYSQL), 'not-applied'],

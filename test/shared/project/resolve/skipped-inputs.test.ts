@@ -12,7 +12,7 @@ const CONFLICT: Finding<'bind-conflict'> = {
 };
 
 test('a kept file or bind is held, a bind on a silent node is unchecked, and an overwritten file is not skipped', (t) => {
-  const skipped = skippedInputsOf({ images: new Map() }, [
+  const skipped = skippedInputsOf({ images: new Map() }, new Set(), [
     { ...CONFLICT, choice: 'keep' },
     { ...CONFLICT, choice: 'overwrite' },
     {
