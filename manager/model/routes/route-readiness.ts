@@ -19,8 +19,6 @@ import {
   servingOf,
 } from '../../../shared/model/serving/serving.ts';
 
-export { closedPortsOf, listensOnNoRoute };
-
 /**
  * Reports whether the status of a running task describes other ports than those that `spec` requires. A change of only the
  * ports or routes keeps the task, and its node checks it again a moment later.

@@ -4,6 +4,7 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import {
   awaitsResponse,
+  closedPortsOf,
   hasListened,
   isHeldUnready,
   isUnresponsive,
@@ -11,11 +12,8 @@ import {
 } from '../../../shared/model/service/readiness.ts';
 import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
-import {
-  closedPortsOf,
-  listensOnNoRoute,
-  servesRoutes,
-} from '../../model/routes/route-readiness.ts';
+import { listensOnNoRoute, servingOf } from '../../../shared/model/serving/serving.ts';
+import { servesRoutes } from '../../model/routes/route-readiness.ts';
 import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { isPrepared } from '../../safety/working-copy.ts';
 import { writesOfTask } from '../../safety/written-data.ts';
@@ -163,7 +161,7 @@ function provenAtMs(
   context: ServiceContext,
 ): number | undefined {
   const levelOf = (task: Task) =>
-    task.status?.healthy ? (task.status.silent || isUnresponsive(task) ? 1 : 2) : 0;
+    Number(task.status?.healthy === true) + Number(servingOf(task) === 'serving');
   if (levelOf(next) < levelOf(old)) return undefined;
   return (
     runningSinceMs(next, context) + Math.min(currentPolicyOf(service).monitorMs, READY_TIMEOUT_MS)

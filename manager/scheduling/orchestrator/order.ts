@@ -2,15 +2,12 @@ import { type Service, type Task, TaskState } from '../../../shared/gen/shoal/v1
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { toleratesOverlap, type UpdateOrder } from '../../../shared/model/http/update-order.ts';
 import { isOnNode, isWanted } from '../../../shared/model/service/task-state.ts';
+import { listensOnNoRoute } from '../../../shared/model/serving/serving.ts';
 import { isKeptMount, taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import type { PlacementRule } from '../../../shared/reasons/codes.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
-import {
-  listensOnNoRoute,
-  servesMoreRoutes,
-  servesRoutes,
-} from '../../model/routes/route-readiness.ts';
+import { servesMoreRoutes, servesRoutes } from '../../model/routes/route-readiness.ts';
 import { currentPolicyOf } from '../../model/services/service-policy.ts';
 import { canStartFirst, canWriteBeside } from '../../safety/slot-writers.ts';
 import { isReplacedFirst } from '../../safety/working-copy.ts';

@@ -2,9 +2,8 @@ import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfSpec, routesOfTask } from '../../../shared/model/http/service-routes.ts';
-import { isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import { closedPortsOf, isUnresponsive } from '../../../shared/model/service/readiness.ts';
 import { keepsTarget } from '../../model/routes/port-targets.ts';
-import { closedPortsOf } from '../../model/routes/route-readiness.ts';
 import {
   hasOtherTargets,
   movedRoutePorts,

@@ -12,7 +12,11 @@ import { isAttachment } from '../../../shared/model/network/attachment.ts';
 import { runsServer } from '../../../shared/model/replica/diagnosis.ts';
 import { isOneOff } from '../../../shared/model/service/one-off.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
-import { hasListenedOn, isUnresponsive } from '../../../shared/model/service/readiness.ts';
+import {
+  closedPortsOf,
+  hasListenedOn,
+  isUnresponsive,
+} from '../../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { restartsOf } from '../../../shared/model/service/restart-policy.ts';
 import { isTerminal } from '../../../shared/model/service/task-state.ts';
@@ -28,7 +32,6 @@ import {
 import { TaskScan } from '../../model/loop/task-scan.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import { outwardOnlyNodes } from '../../model/nodes/outward-only.ts';
-import { closedPortsOf } from '../../model/routes/route-readiness.ts';
 import { budgetKeyOf } from '../../model/services/availability-group.ts';
 import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';

@@ -14,11 +14,10 @@ import {
 } from '../../../shared/model/service/readiness.ts';
 import { canaryRulesOf } from '../../../shared/model/service/rollout-labels.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
-import { serves } from '../../../shared/model/serving/serving.ts';
+import { listensOnNoRoute, serves } from '../../../shared/model/serving/serving.ts';
 import type { Reason } from '../../../shared/reasons/codes.ts';
 import { quotedError, taskReason, updateReason } from '../../../shared/reasons/read.ts';
 import { messageFields } from '../../../shared/reasons/write.ts';
-import { listensOnNoRoute } from '../../model/routes/route-readiness.ts';
 import { analysisStatus, awaitingStatus, pendingCanaryOf } from '../../model/services/canary.ts';
 import {
   hasFinished,

@@ -191,8 +191,14 @@ test('a gap ends after its maximum length, also if the leader changes', async (t
 
 test('peers reach a starting task only once it listens without becoming healthy', async (t) => {
   const { cluster, sent, current, report, update } = await start(t, COMPOSE);
-  cluster.behaviour = (task) => (task.spec?.container?.image === 'db:2' ? { startMs: NEVER } : {});
+  const isNew = (task: Task) => task.spec?.container?.image === 'db:2';
+  cluster.behaviour = (task) => (isNew(task) ? { startMs: NEVER } : {});
   await update();
+  await cluster.run(500);
+  // The old task stops only once its successor is prepared.
+  const prepared = TaskStatus.fromPartial({ atMs: cluster.nowMs, state: TaskState.READY });
+  const next = cluster.tasks(current().serviceId).filter(isNew);
+  await cluster.fixture.writer.write(next.map(({ id }) => taskStatusAction(id, prepared)));
   await cluster.run(5_000);
   await report({ state: STARTING });
   t.true(endpointOf(current(), NETWORK, true)?.starting);
