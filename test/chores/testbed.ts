@@ -152,9 +152,15 @@ export class Testbed {
       },
       async start() {
         await cluster.local('start', '--host', name);
-        await plannedReboot;
-        await cluster.ready(shoal.manager, cluster.hosts.length);
-        shoal.stopped = undefined;
+        const command = plannedReboot;
+        plannedReboot = undefined;
+        try {
+          await command;
+        } finally {
+          // The next group of seeds uses the host, even if the command has failed.
+          await cluster.ready(shoal.manager, cluster.hosts.length);
+          shoal.stopped = undefined;
+        }
       },
       node: (command, ...flags) => runCommand('node', command, name, ...flags),
     };
