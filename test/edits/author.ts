@@ -7,8 +7,11 @@ export const OFFICIAL_IMAGE = 'pgstore';
 export const PRIVATE_IMAGE = `${REGISTRY}/team/webapp`;
 export const PORTS_PER_STACK = 100;
 
-/** Pushes a new build under a tag, and returns its number. `volume` is the path of the image's `VOLUME`. */
-export type Push = (tag: string, volume: string | undefined) => string;
+/**
+ * Pushes a new build under a tag, and returns its number. `volume` is the path of the image's `VOLUME`. With `layerStatus`,
+ * the registry responds to the download of one layer with that status.
+ */
+export type Push = (tag: string, volume: string | undefined, layerStatus?: number) => string;
 
 /**
  * Owns a project, and creates its parts. Every name has a unique number, so that the oracle cannot take a word of a
@@ -42,6 +45,7 @@ export class Author {
       hasOverrideFile: false,
       files: {},
       volumeNames: {},
+      networks: {},
     };
     const [db, web] = [this.service('db', OFFICIAL_IMAGE), this.service('web', PRIVATE_IMAGE)];
     db.mounts.push(this.mount('named'));
@@ -107,6 +111,7 @@ export class Author {
       image: this.image(repository, this.random.chance(0.2) ? this.name('/data') : undefined),
       mounts: [],
       ports: [],
+      networks: [],
       hostNames: [],
       environment: {},
       secrets: [],
@@ -119,6 +124,13 @@ export class Author {
     const reference = `${repository}:${this.name(`${this.stack}-v`)}`;
     this.push(reference, volume);
     return reference;
+  }
+
+  /** Pushes a successor of an image that cannot be downloaded, and returns its reference. */
+  brokenImage(reference: string, layerStatus: number): string {
+    const tag = this.name(`${this.stack}-v`);
+    this.#push(tag, this.imageVolume(reference), layerStatus);
+    return `${reference.slice(0, reference.lastIndexOf(':'))}:${tag}`;
   }
 
   /** Pushes a new build of an image. */

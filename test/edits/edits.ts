@@ -267,6 +267,45 @@ const PROJECT_EDITS: Readonly<Record<string, Edit>> = {
   },
 };
 
+const networks = (service: Service) => service.networks;
+
+/** Only the long run draws these edits, in addition to the others. */
+const TRAFFIC_EDITS: Readonly<Record<string, Edit>> = {
+  'listen on another port': (service, author) => {
+    service.listensOn = author.random.between(8000, 8999);
+    return String(service.listensOn);
+  },
+  'publish a UDP port': (service, author) =>
+    add(service.ports, () => ({
+      published: author.port(),
+      isLoopback: false,
+      isUdp: true,
+    }))?.published.toString(),
+  "change a port's protocol": ofOne(ports, (port) => {
+    port.isUdp = !port.isUdp;
+    return `${port.published} to ${port.isUdp ? 'UDP' : 'TCP'}`;
+  }),
+  'join a new network': (service, author) => {
+    const key = add(service.networks, () => author.name('net'));
+    if (key !== undefined) author.project.networks[key] = { isInternal: author.random.chance(0.3) };
+    return key;
+  },
+  "join another service's network": ofOne(
+    (service, author) => others(service, author).flatMap(networks),
+    (key, service) =>
+      service.networks.includes(key) ? undefined : add(service.networks, () => key),
+  ),
+  'leave a network': ofOne(networks, (key, service) => {
+    remove(service.networks, key);
+    return key;
+  }),
+  'change whether a network is internal': ofOne(networks, (key, _, { project }) => {
+    const isInternal = !project.networks[key]?.isInternal;
+    project.networks[key] = { ...project.networks[key], isInternal };
+    return `${key} to ${isInternal}`;
+  }),
+};
+
 const GROUPS = [
   // Storage has two entries, because its edits can do the most harm.
   STORAGE_EDITS,
@@ -277,12 +316,26 @@ const GROUPS = [
   PROJECT_EDITS,
 ];
 const WEIGHTED = GROUPS.flatMap((group) => Object.entries(group));
+const OF_TRAFFIC = Object.entries(TRAFFIC_EDITS);
 
-export const EDIT_KINDS: readonly string[] = [...new Set(WEIGHTED.map(([kind]) => kind))];
+export const EDIT_KINDS: readonly string[] = [
+  ...new Set([...WEIGHTED, ...OF_TRAFFIC].map(([kind]) => kind)),
+];
+
+type Edited = Readonly<{ kind: string; text: string }>;
 
 /** Applies a random edit to a random service. */
-export function editAtRandom(author: Author): Readonly<{ kind: string; text: string }> {
-  for (const [kind, edit] of author.random.shuffled(WEIGHTED)) {
+export function editAtRandom(author: Author): Edited {
+  return applyOne(WEIGHTED, author);
+}
+
+/** Changes the listening port, a protocol or a network of a random service. */
+export function editTraffic(author: Author): Edited {
+  return applyOne(OF_TRAFFIC, author);
+}
+
+function applyOne(edits: readonly (readonly [string, Edit])[], author: Author): Edited {
+  for (const [kind, edit] of author.random.shuffled(edits)) {
     const service = author.random.pick(author.project.services);
     const { name } = service;
     const details = edit(service, author);

@@ -1,4 +1,4 @@
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,11 +6,11 @@ import { gzipSync } from 'node:zlib';
 import { pack } from 'tar-stream';
 import { BOUNDS, type Host, type TestCluster } from '../e2e/support/cluster.ts';
 import { stateDirectory } from '../e2e/support/disks.ts';
-import { FakeRegistry } from '../support/fake-registry.ts';
+import { FakeRegistry, sha256 } from '../support/fake-registry.ts';
 import { testProgram } from '../support/programs.ts';
 import { until } from '../support/until.ts';
 import { PORTS_PER_STACK, REGISTRY } from './author.ts';
-import { HANG_VARIABLE, SEED_FILE, SETTINGS as SETTINGS_DIRECTORY } from './project.ts';
+import { FAULT_VARIABLE, SEED_FILE, SETTINGS as SETTINGS_DIRECTORY } from './project.ts';
 
 /** Nothing listens on this port, so the hosts cannot reach an external server. */
 const CLOSED = 'http://127.0.0.1:9';
@@ -28,16 +28,18 @@ const FIRST_PORT = 10_000;
 const PORT_RANGES = 200;
 
 /**
- * The program of every service. It serves its host name on port 80, appends each row that it receives to the file `rows`
+ * The program of every service. It serves its host name over HTTP and UDP on the port in its first argument, appends each row that it receives to the file `rows`
  * in the given directory, and then records the write in its journal. For the directory `report`, it writes its build, its
- * variables and its files to `/dev/shm/report`. With the variable `HANG`, its first page never responds.
+ * variables and its files to `/dev/shm/report`.
  */
 const PROGRAM = `
 : >/journal
-if [ -n "$${HANG_VARIABLE}" ]; then
-  /busybox mkdir /etc/cgi-bin && /busybox cp /hang /etc/cgi-bin/index.cgi
-fi
-/busybox httpd -h /etc
+case "$${FAULT_VARIABLE}" in
+  exit) exit 1 ;;
+  hang | error) /busybox mkdir -p /etc/cgi-bin && /busybox cp "/$${FAULT_VARIABLE}" /etc/cgi-bin/index.cgi ;;
+esac
+/udp-server "\${2:-80}" &
+/busybox httpd -h /etc -p "\${2:-80}"
 /busybox mkfifo /requests
 while read -r directory row; do
   if [ "$directory" = report ]; then
@@ -80,6 +82,8 @@ export class EditHosts {
   readonly #owners = new Map<string, string>();
   /** By stack. */
   readonly faults = new Map<string, RegistryFault>();
+  /** The status with which the download of a layer fails, by its digest. */
+  readonly #brokenLayers = new Map<string, number>();
   #tokenApi: Promise<unknown> | undefined;
   #stacks = 0;
   #builds = 0;
@@ -94,7 +98,7 @@ export class EditHosts {
       const { code, stderr } = await cluster.exec(host, 'sh', '-c', script, projects);
       if (code !== 0) throw new Error(`cannot prepare ${host.name}: ${stderr}`);
     }
-    return new EditHosts(cluster, projects, registry, await serviceLayer());
+    return new EditHosts(cluster, projects, registry, await serviceLayer(projects));
   }
 
   private constructor(
@@ -109,6 +113,8 @@ export class EditHosts {
     this.#registry = registry;
     this.#layer = layer;
     registry.fault = ({ method, url = '' }, response) => {
+      const status = this.#brokenLayers.get(url.split('/blobs/')[1] ?? '');
+      if (status !== undefined) return Boolean(response.writeHead(status).end());
       const fault = this.faults.get(this.#owners.get(url.split('/manifests/')[1] ?? '') ?? '');
       if (fault === undefined || (fault === 'limited' && method === 'HEAD')) return false;
       const errors = [{ code: 'TOOMANYREQUESTS', message: 'the pull limit is reached' }];
@@ -129,9 +135,17 @@ export class EditHosts {
   }
 
   /** Pushes a new build, and returns its number. */
-  push(stack: string, tag: string, volume: string | undefined): string {
+  push(stack: string, tag: string, volume: string | undefined, layerStatus?: number): string {
     const build = String(++this.#builds);
-    const { digest } = this.#registry.image(tag, [this.#layer], {
+    const layers = [this.#layer];
+    if (layerStatus !== undefined) {
+      // No host has this layer, and none gets as far as unpacking it.
+      const tar = Buffer.from(tag);
+      const gzip = gzipSync(tar);
+      this.#brokenLayers.set(sha256(gzip), layerStatus);
+      layers.push({ tar, gzip });
+    }
+    const { digest } = this.#registry.image(tag, layers, {
       Entrypoint: ['/busybox', 'sh', '/program', build],
       ...(volume !== undefined && { Volumes: { [volume]: {} } }),
     });
@@ -190,11 +204,18 @@ export class EditHosts {
   }
 }
 
-async function serviceLayer(): Promise<Layer> {
+async function serviceLayer(directory: string): Promise<Layer> {
+  const server = join(directory, 'udp-server');
+  execFileSync('cc', ['-static', '-s', '-o', server, join(import.meta.dirname, 'udp-server.c')]);
   const archive = pack();
   archive.entry({ name: 'busybox', mode: 0o755 }, readFileSync(testProgram('busybox')));
+  archive.entry({ name: 'udp-server', mode: 0o755 }, readFileSync(server));
   archive.entry({ name: 'program' }, PROGRAM);
   archive.entry({ name: 'hang', mode: 0o755 }, '#!/busybox sh\nexec /busybox sleep 600\n');
+  archive.entry(
+    { name: 'error', mode: 0o755 },
+    '#!/busybox sh\nprintf "Status: 500 Error\\r\\n\\r\\n"\n',
+  );
   archive.finalize();
   const tar = Buffer.concat(await Array.fromAsync(archive as AsyncIterable<Buffer>));
   return { tar, gzip: gzipSync(tar) };

@@ -1,25 +1,35 @@
 import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
-import { get } from 'node:http';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import type { NetworkJson } from '../../shared/docker/api/engine.ts';
 import type { ProblemsJson } from '../../shared/docker/api/problems.ts';
 import type { ServiceJson, TaskJson } from '../../shared/docker/api/swarm.ts';
 import type { Host } from '../e2e/support/cluster.ts';
 import { until } from '../support/until.ts';
 import type { Author } from './author.ts';
 import type { EditHosts } from './hosts.ts';
+import { responderOf } from './probes.ts';
 import { SEED_FILE, SETTINGS } from './project.ts';
-import type { Container, DataMount, Problem, Report, Snapshot } from './snapshot.ts';
+import {
+  type Container,
+  type DataMount,
+  networkText,
+  type Problem,
+  type Report,
+  type Snapshot,
+} from './snapshot.ts';
 
 const SETTLE_MS = 60_000;
 /** A proxy holds the requests for a service that has no task. */
 const PROBE_MS = 1_000;
+const VISIT_MS = 30_000;
 
 type Inspected = Readonly<{
   Id: string;
   Image: string;
   State: Readonly<{ Pid: number }>;
   Config: Readonly<{ Hostname: string; Image: string; Labels: Readonly<Record<string, string>> }>;
+  NetworkSettings: Readonly<{ Networks: Readonly<Record<string, unknown>> }>;
   Mounts: readonly Readonly<{ Name?: string; Source: string; Destination: string; RW: boolean }>[];
 }>;
 /** `proc` is the directory of the container's first process in its host's `/proc`. */
@@ -105,8 +115,19 @@ export class Observer {
     this.#running.set(id, { ...running, Mounts });
   }
 
-  /** Asks the program in each container of the last snapshot what it runs with. */
-  reports(): Promise<Report[]> {
+  /** Visits endpoints once on each host, as a patient visitor does, and returns those that fail. */
+  async unanswered(endpoints: readonly string[]): Promise<string[]> {
+    const visits = this.#hosts.cluster.hosts.flatMap(({ name, address }) =>
+      endpoints.map(async (endpoint) =>
+        (await responderOf(address, endpoint, VISIT_MS)) ? [] : [`${endpoint} on ${name}`],
+      ),
+    );
+    return (await Promise.all(visits)).flat();
+  }
+
+  /** Asks the program in each container of the last snapshot what it runs with, and adds the container's networks. */
+  async reports(): Promise<Report[]> {
+    const networks = await this.list<NetworkJson[]>('networks');
     const id = String(++this.#reports);
     const ask = async (running: Running): Promise<Report> => {
       const root = `${running.proc}/root`;
@@ -117,6 +138,12 @@ export class Observer {
       };
       const lines = await until(`a report of ${running.Id}`, read, SETTLE_MS);
       const values = Object.fromEntries(lines.map((line) => line.split('=')));
+      const attached = networks
+        .filter(
+          ({ Name }) => Name in running.NetworkSettings.Networks && !Name.endsWith('_default'),
+        )
+        .map(({ Name, Internal }) => networkText(Name, Internal === true));
+      if (attached.length > 0) values.networks = attached.sort().join();
       return { service: this.#short(serviceOf(running)), values };
     };
     return Promise.all([...this.#running.values()].map(ask));
@@ -162,7 +189,10 @@ export class Observer {
   #endpointsOf({ Spec }: ServiceJson): string[] {
     const ports = (Spec.EndpointSpec?.Ports ?? []).filter(({ Name }) => !Name?.includes('host-ip'));
     const hostNames = Spec.Labels?.['shoal.http.host']?.split(/[, ]+/) ?? [];
-    return [...ports.map(({ PublishedPort }) => String(PublishedPort)), ...hostNames];
+    const published = ports.map(
+      ({ PublishedPort, Protocol }) => `${PublishedPort}${Protocol === 'udp' ? '/udp' : ''}`,
+    );
+    return [...published, ...hostNames];
   }
 
   async #runningOn(host: Host): Promise<Running[]> {
@@ -217,10 +247,10 @@ export class Observer {
   /** Returns the service that answers on a host, for each port and host name that the project has ever had. */
   async #probe({ address }: Host): Promise<Record<string, string>> {
     const { ports, hostNames } = this.#author;
-    const answers = await Promise.all([
-      ...[...ports].map(async (port) => [port, await hostnameAt(address, port, address)] as const),
-      ...[...hostNames].map(async (name) => [name, await hostnameAt(address, 80, name)] as const),
-    ]);
+    const endpoints = [...[...ports].flatMap((port) => [`${port}`, `${port}/udp`]), ...hostNames];
+    const answers = await Promise.all(
+      endpoints.map(async (one) => [one, await responderOf(address, one, PROBE_MS)] as const),
+    );
     const running = [...this.#running.values()];
     return Object.fromEntries(
       answers.flatMap(([endpoint, hostname]) => {
@@ -251,20 +281,4 @@ function filesIn(directory: string): Record<string, string> {
   return Object.fromEntries(
     names.map((name) => [name, readFileSync(join(directory, name), 'utf8')]),
   );
-}
-
-/** Returns the host name of the container that answers, or undefined if none does. */
-function hostnameAt(address: string, port: number, host: string): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const options = { host: address, port, path: '/hostname', headers: { host }, agent: false };
-    const request = get({ ...options, timeout: PROBE_MS }, (response) => {
-      let body = '';
-      response.on('data', (part: Buffer) => {
-        body += part;
-      });
-      response.on('close', () => resolve(response.statusCode === 200 ? body.trim() : undefined));
-    });
-    request.on('timeout', () => request.destroy());
-    request.on('error', () => resolve(undefined));
-  });
 }

@@ -1,5 +1,13 @@
 import test from 'ava';
-import { checkCopies, checkRefusal, checkSuccess, type Rule, type Success } from './oracle.ts';
+import {
+  checkCopies,
+  checkFailure,
+  checkRefusal,
+  checkSuccess,
+  type Failed,
+  type Rule,
+  type Success,
+} from './oracle.ts';
 import type { Container, DataMount, Snapshot } from './snapshot.ts';
 
 const DATA: DataMount = {
@@ -136,3 +144,27 @@ test('rows that replicas do not see need the problem that describes them', (t) =
   t.deepEqual(acceptedFor(stackOf([DB, SECOND])), ['data-left-behind']);
   t.deepEqual(acceptedFor(stackOf([DB])), ['data-left-behind']);
 });
+
+const KEPT_SECRET = { after: withDb({ secrets: { key7: 'value-9' } }) };
+
+// biome-ignore format: one case per line
+const FAILURES: readonly (readonly [string, Partial<Failed>, RegExp?])[] = [
+  ['the earlier version in a new container', {}],
+  ['a new container that was not needed', { untouched: 'db4' }, /another container/],
+  ['an endpoint that fails after the exit', { unanswered: ['site9.test on h1'] }, /does not respond/],
+  ['a new endpoint', { after: stackOf([DB], { 10001: 'db4' }) }, /the endpoints/],
+  ['an added replica', { after: stackOf([DB, SECOND]) }, /the replicas/],
+  ['the new image', { after: withDb({ imageId: 'next' }) }, /another image/],
+  ['a new variable', { after: withDb({ variables: { ...DB.variables, FAULT: 'hang' } }) }, /another FAULT/],
+  ['a missing row', { after: withDb({ mounts: [EMPTY] }) }, /lacks row1/],
+  ['a kept secret that the result names', { ...KEPT_SECRET, output: 'Updating service shop_db4\nshop_key7 is kept' }],
+  ['a kept secret that only the plan names', { ...KEPT_SECRET, output: 'shop_key7\nUpdating service shop_db4' }, /another key7/],
+];
+
+for (const [title, failed, expected] of FAILURES) {
+  test(`checkFailure() ${expected ? 'rejects' : 'accepts'} ${title}`, (t) => {
+    const facts = { stack: 'shop', output: '', before: stackOf([DB]), after: withDb({}) };
+    const texts = checkFailure({ ...facts, unanswered: [], ...failed }).map(({ text }) => text);
+    t.regex(texts.join(), expected ?? /^$/);
+  });
+}

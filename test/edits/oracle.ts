@@ -20,6 +20,7 @@ export type Rule =
   | 'overwritten'
   | 'replaced'
   | 'not-served'
+  | 'not-restored'
   | 'token'
   | 'output'
   | 'refusal'
@@ -76,6 +77,54 @@ export function checkRefusal(before: Snapshot, after: Snapshot, output: string):
   return [...(isDeepStrictEqual(before, after) ? [] : [changed]), ...checkPrivacy(output)];
 }
 
+/** A deployment of a broken version that has exited with 1. */
+export type Failed = Readonly<{
+  stack: string;
+  output: string;
+  before: Snapshot;
+  after: Snapshot;
+  /** The endpoints of `before` that did not respond directly after the command. */
+  unanswered: readonly string[];
+  /** The service whose containers must not have been replaced, if any. */
+  untouched?: string | undefined;
+}>;
+
+/** Checks that the stack runs as it did before. Only a secret can keep its new content, and the command must then name it. */
+export function checkFailure(failed: Failed): Violation[] {
+  const { stack, output, before, after, unanswered, untouched } = failed;
+  const texts = unanswered.map((endpoint) => `${endpoint} does not respond`);
+  if (!isDeepStrictEqual(before.endpoints, after.endpoints))
+    texts.push(`the endpoints are ${JSON.stringify(after.endpoints)}`);
+  const replicasOf = ({ containers }: Snapshot) => containers.map(({ service }) => service).sort();
+  if (!isDeepStrictEqual(replicasOf(before), replicasOf(after)))
+    texts.push(`the replicas are ${replicasOf(after).join(', ')}`);
+  // The plan names every changed secret, so only the lines after it count.
+  const outcome = output.slice(output.search(/^Updating /m));
+  for (const service of new Set(replicasOf(before))) {
+    const of = ({ containers }: Snapshot) => containers.filter((each) => each.service === service);
+    const change = { service, old: of(before), now: of(after) };
+    const differs = (key: 'id' | 'imageId') =>
+      change.now.some((one) => !change.old.some((old) => old[key] === one[key]));
+    const rows = rowsIn(mountsOf(change.now));
+    const changed = [
+      ...(differs('imageId') ? ['image'] : []),
+      ...(service === untouched && differs('id') ? ['container'] : []),
+      ...changedKeys(change, 'variables'),
+      ...changedKeys(change, 'files'),
+      ...changedKeys(change, 'secrets').filter((name) => !outcome.includes(`${stack}_${name}`)),
+    ];
+    texts.push(...changed.map((name) => `${service} has another ${name}`));
+    for (const row of rowsIn(mountsOf(change.old)))
+      if (!rows.has(row)) texts.push(`${service} lacks ${row}`);
+  }
+  return [
+    ...texts.map(
+      (text) => ({ rule: 'not-restored', text: `the command failed, and ${text}` }) as const,
+    ),
+    ...checkPrivacy(output),
+  ];
+}
+
 /**
  * Checks that each container sees the rows that its service had in a volume, as in Compose, or that a problem reports the
  * difference. Tasks on several hosts can write to a shipped bind before it ties them to one.
@@ -110,6 +159,8 @@ function checkPrivacy(output: string): Violation[] {
   return value ? [{ rule: 'output', text: `the output has ${value}, which is confidential` }] : [];
 }
 
+/** A plan has the target between the published port and its protocol. */
+const withoutProtocol = (endpoint: string) => endpoint.replace('/udp', '');
 const mountsOf = (containers: readonly Container[]) => containers.flatMap(({ mounts }) => mounts);
 const rowsIn = (mounts: readonly DataMount[]) => new Set(mounts.flatMap(({ rows }) => rows));
 
@@ -270,9 +321,9 @@ const checkReplacement: Check = function* (change, success, plan) {
       mount.path,
       ...namesOf(mount, stack),
     ]),
-    ...Object.keys({ ...before.endpoints, ...after.endpoints }).filter(
-      (endpoint) => before.endpoints[endpoint] !== after.endpoints[endpoint],
-    ),
+    ...Object.keys({ ...before.endpoints, ...after.endpoints })
+      .filter((endpoint) => before.endpoints[endpoint] !== after.endpoints[endpoint])
+      .map(withoutProtocol),
   ];
   if (!plan.names(service, reasons) && !plan.names(service, 'Copy', 'stop'))
     yield { rule: 'replaced', text: `${service} was replaced without a reason, unlike in Compose` };
@@ -294,9 +345,9 @@ function* checkEndpoints({ before, after }: Success, plan: Announcement): Iterab
     // Scaling to or from zero changes no port, although the port stops or starts to answer.
     const isScaled = was === undefined ? before.idle.includes(is ?? '') : after.idle.includes(was);
     if (was === is || isScaled) continue;
-    const rule = /^\d+$/.test(endpoint) ? 'port' : 'host-name';
+    const rule = /^\d/.test(endpoint) ? 'port' : 'host-name';
     const subject = `${endpoint} went from ${was ?? 'no service'} to ${is ?? 'no service'}`;
-    const names = [[was, is].filter((service) => service !== undefined), endpoint];
+    const names = [[was, is].filter((service) => service !== undefined), withoutProtocol(endpoint)];
     // All ports of the test are those of a web server, so a new one is expected.
     const isSurprising = rule === 'host-name' && is === undefined;
     if (!plan.names(...names)) yield { rule, text: `${subject} but was not named` };

@@ -55,6 +55,8 @@ export type Remedies = Readonly<{
   copies: readonly (readonly string[])[];
   /** The secrets whose files need their current value. */
   secrets: readonly string[];
+  /** The present and the suggested name of each network that cannot be changed. */
+  networks: readonly (readonly string[])[];
 }>;
 
 /**
@@ -88,6 +90,9 @@ export function remediesIn(output: string, insists: boolean): Remedies {
     starts: [...new Set(firstOf(/"shoal scale ([^"]+)"/))],
     copies: firstOf(/(?<! --.*)"shoal (cp [^"]+)"/).map((one) => one.split(' ')),
     secrets: firstOf(/^To keep the new value of secret ([\w-]+)/),
+    networks: [...output.matchAll(/existing network ([\w-]+): .*? give it "name: ([\w-]+)"/g)].map(
+      (match) => match.slice(1),
+    ),
   };
 }
 

@@ -12,6 +12,7 @@ for (const [title, values, args, output, expected] of [
   ['an old build that was reported as not checked', { build: '1' }, [], UNCHECKED, undefined],
   ['that build after a requested pull', { build: '1' }, ['--pull=always'], UNCHECKED, 'build'],
   ['an old variable', { A: '' }, [], '', 'A'],
+  ['a network that the file lacks', { networks: 'shop_net1' }, [], '', 'networks'],
   ['an old secret', { '/run/secrets/key': '' }, [], '', '/run/secrets/key'],
   ['an old file in a bind', { '/data1/seed': '' }, [], '', '/data1/seed'],
 ] as const) {

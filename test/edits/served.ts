@@ -3,8 +3,8 @@
 import { OFFICIAL_IMAGE } from './author.ts';
 import type { Violation } from './oracle.ts';
 import { Announcement } from './output.ts';
-import { type Project, SEED_FILE, SETTINGS, type Service } from './project.ts';
-import type { Report } from './snapshot.ts';
+import { networkName, type Project, SEED_FILE, SETTINGS, type Service } from './project.ts';
+import { networkText, type Report } from './snapshot.ts';
 
 /** A deployment that exited with 0, and what its programs have reported afterwards. */
 export type Deployed = Readonly<{
@@ -32,7 +32,7 @@ export function checkServed(deployed: Deployed): Violation[] {
 
 /** Returns the values that a service must report. An undefined value is a variable that must be unset. */
 function expectedValues(service: Service, deployed: Deployed): Record<string, string | undefined> {
-  const { project, builds, carried } = deployed;
+  const { stack, project, builds, carried } = deployed;
   const { files, variables, hasEnvFile } = project;
   const override = project.hasOverrideFile ? service.override : undefined;
   const resolved = (name: string, written: string | null) => {
@@ -43,7 +43,11 @@ function expectedValues(service: Service, deployed: Deployed): Record<string, st
     .filter(({ kind, path }) => kind === 'bind' && path !== override?.mount?.path)
     .concat(override?.mount ?? [])
     .filter(({ source }) => `${source}/${SEED_FILE}` in files && !carried.has(source));
+  const networks = service.networks.map((key) =>
+    networkText(networkName(project, stack, key), project.networks[key]?.isInternal === true),
+  );
   return Object.fromEntries([
+    ['networks', networks.sort().join() || undefined],
     ...(mayKeepImage(service, deployed) ? [] : [['build', builds.get(service.image)]]),
     ...Object.entries(service.environment).map(([name, written]) => [
       name,

@@ -9,11 +9,12 @@ import { BOUNDS } from '../e2e/support/cluster.ts';
 import { SeededRandom } from '../sim/random.ts';
 import { TEST_CACHE } from '../support/programs.ts';
 import { until } from '../support/until.ts';
-import { Author, OFFICIAL_IMAGE } from './author.ts';
-import { editAtRandom, MAX_REPLICAS } from './edits.ts';
+import { Author, OFFICIAL_IMAGE, type Push } from './author.ts';
+import { editAtRandom, editTraffic, MAX_REPLICAS } from './edits.ts';
+import { FAULTS } from './faults.ts';
 import type { EditHosts, Result } from './hosts.ts';
 import { Observer, rowsIn, rowsOnDisk } from './observer.ts';
-import { checkCopies, checkRefusal, checkSuccess, type Violation } from './oracle.ts';
+import { checkCopies, checkFailure, checkRefusal, checkSuccess, type Violation } from './oracle.ts';
 import {
   ALLOW,
   Announcement,
@@ -23,7 +24,7 @@ import {
   type Remedies,
   remediesIn,
 } from './output.ts';
-import { filesOf, HANG_VARIABLE, OVERRIDE_FILE, SEED_FILE } from './project.ts';
+import { filesOf, networkName, OVERRIDE_FILE, SEED_FILE } from './project.ts';
 import { checkServed } from './served.ts';
 import type { Container, DataMount, Snapshot } from './snapshot.ts';
 
@@ -31,8 +32,8 @@ const COMPOSE = `${TEST_CACHE}/docker-clients/current/plugins/docker-compose`;
 const MAX_EDITS_PER_DEPLOYMENT = 4;
 const COPIES_MS = 60_000;
 const TIMEOUT = '--timeout=2m';
-/** A routed task that does not respond holds up its release until the timeout. A published port has a limit of its own. */
-const HANG_TIMEOUT = '--timeout=20s';
+/** A download that keeps failing holds up its release until the timeout. */
+const FAULT_TIMEOUT = '--timeout=45s';
 
 export type SeedOptions = Readonly<{
   seed: number;
@@ -40,7 +41,7 @@ export type SeedOptions = Readonly<{
   edits: number;
   /** The entry file of the client. */
   cli: string;
-  /** Whether the seed also draws hanging versions, registry failures, edits of written binds and tokens. */
+  /** Whether the seed also draws edits of ports and networks, broken versions, registry failures, edits of written binds and tokens. */
   drawsHazards?: boolean;
   signal?: AbortSignal;
 }>;
@@ -105,7 +106,7 @@ class Session {
     this.#directory = directory;
     this.#random = new SeededRandom(options.seed);
     this.#hazards = new SeededRandom(options.seed + 1).fork();
-    const push = (tag: string, volume: string | undefined) => hosts.push(stack, tag, volume);
+    const push: Push = (...image) => hosts.push(stack, ...image);
     this.#author = new Author(this.#random.fork(), stack, firstPort, push);
     this.#observer = new Observer(hosts, this.#author);
   }
@@ -135,41 +136,60 @@ class Session {
     if (draw < 0.3) return this.#changeAsColleague();
     const count = this.#random.between(1, MAX_EDITS_PER_DEPLOYMENT);
     const edits = Array.from({ length: count }, () => editAtRandom(this.#author));
+    if (this.#options.drawsHazards && this.#hazards.chance(0.6))
+      edits.push(editTraffic(this.#author));
     this.#transcript.push(...edits.map(({ text }) => `# ${text}`));
     const isDeployed = await this.#deploy();
     this.#edits.push(...edits.map(({ kind }) => kind));
     if (!isDeployed || !this.#options.drawsHazards) return;
     const hazard = this.#hazards.next();
-    if (hazard < 0.12) await this.#deployHangingVersion();
-    else if (hazard < 0.32) await this.#deployWithoutRegistry();
-    else if (hazard < 0.6) await this.#editWrittenBind();
+    if (hazard < 0.3) await this.#deployBrokenVersion();
+    else if (hazard < 0.45) await this.#deployWithoutRegistry();
+    else if (hazard < 0.7) await this.#editWrittenBind();
   }
 
-  /** Deploys a version that never responds. The command must fail, and `--atomic` must restore the version before. */
-  async #deployHangingVersion(): Promise<void> {
-    const sites = this.#author.project.services.filter(
-      ({ name, ports, hostNames }) =>
-        ports.length + hostNames.length > 0 && !this.#state.idle.includes(name),
+  /** Deploys a broken version of one service beside harmless changes. The command must fail, and leave the stack as it was. */
+  async #deployBrokenVersion(): Promise<void> {
+    const [author, random, before] = [this.#author, this.#hazards, this.#state];
+    const working = structuredClone(author.project);
+    const running = author.project.services.filter(({ name }) => !before.idle.includes(name));
+    const fault = random.pick(FAULTS);
+    const candidates = running.filter(fault.appliesTo);
+    if (candidates.length === 0) return;
+    const service = random.pick(candidates);
+    fault.plant(service, author);
+    const other = random.pick(running);
+    author.addVariable(other);
+    this.#transcript.push(
+      `# deploy a version of ${service.name} that ${fault.title}, and add a variable to ${other.name}`,
     );
-    if (sites.length === 0) return;
-    const { name, environment } = this.#hazards.pick(sites);
-    this.#transcript.push(`# let the first page of ${name} hang`);
-    environment[HANG_VARIABLE] = '1';
+    const [secret] = random.chance(0.3) ? other.secrets : [];
+    if (secret !== undefined) {
+      this.#transcript.push(`# also change ./${secret}`);
+      working.files[secret] = author.value();
+      author.project.files[secret] = working.files[secret];
+    }
     this.#writeProject();
-    delete environment[HANG_VARIABLE];
-    const { code } = await this.#shoal(
-      ['deploy', '--atomic', HANG_TIMEOUT],
-      await this.#drawToken(),
-    );
-    this.#state = await this.#observer.settled();
-    const reports = await this.#observer.reports();
-    if (code === 0 || reports.some(({ values }) => HANG_VARIABLE in values)) {
-      const text = `the deployment ${code === 0 ? 'exited with 0, although' : 'failed, but'} ${name} hangs`;
+    author.project = working;
+    const [earlier] = await this.#releases();
+    const { code, output } = await this.#shoal(['deploy', FAULT_TIMEOUT], await this.#drawToken());
+    if (code !== 1) {
+      const text = `the deployment exited with ${code}, although ${service.name} ${fault.title}`;
       throw new Failure([{ rule: 'not-served', text }]);
     }
+    const unanswered = await this.#observer.unanswered(Object.keys(before.endpoints));
+    this.#state = await this.#observer.settled();
+    // A secret that is not rolled back needs a new container.
+    const isUntouched = fault.keepsContainers && !service.secrets.includes(secret ?? '');
+    const violations = checkFailure({
+      ...{ stack: author.stack, output, before, after: this.#state, unanswered },
+      untouched: isUntouched ? service.name : undefined,
+    });
+    if (violations.length > 0) throw new Failure(violations);
     const [undo] = await this.#releases();
-    if (undo) this.#hashesByRelease.set(undo.Number, this.#hashes);
-    this.#events.push('hanging version');
+    if (undo && undo.Number !== earlier?.Number)
+      this.#hashesByRelease.set(undo.Number, this.#hashes);
+    this.#events.push(`version that ${fault.title}`);
   }
 
   /** Moves a tag and sets a variable, and deploys them while the registry fails. Deploys again once it has recovered. */
@@ -309,7 +329,6 @@ class Session {
     const flags = [
       ...(random.chance(0.6) ? ['--prune'] : []),
       ...(random.chance(0.1) ? ['--pull=always'] : []),
-      ...(random.chance(0.1) ? ['--atomic'] : []),
       ...(random.chance(0.1) ? ['--keep-data'] : []),
     ];
     const isDeployed = await this.#attempt(['deploy', TIMEOUT, ...flags], random);
@@ -404,7 +423,14 @@ class Session {
   }
 
   /** Does what a refusal suggests before the command is repeated. */
-  async #follow({ flags, starts, copies, secrets }: Remedies): Promise<void> {
+  async #follow({ flags, starts, copies, secrets, networks }: Remedies): Promise<void> {
+    const { project, stack } = this.#author;
+    for (const [present, name] of networks) {
+      this.#transcript.push(`# give the network ${present} the name ${name}`);
+      this.#events.push("followed the network's remedy");
+      for (const [key, network] of Object.entries(project.networks))
+        if (name && networkName(project, stack, key) === present) network.name = name;
+    }
     if (starts.length > 0) await this.#checked(['scale', ...starts]);
     for (const command of copies) await this.#save(command);
     for (const secret of secrets) {

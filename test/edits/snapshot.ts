@@ -39,3 +39,7 @@ export type Snapshot = Readonly<{
 
 /** The report of the program in a container. `values` has its `build`, its variables by name, and its files by path. */
 export type Report = Readonly<{ service: string; values: Readonly<Record<string, string>> }>;
+
+/** Describes a network in the value `networks` of a report. */
+export const networkText = (name: string, isInternal: boolean): string =>
+  isInternal ? `${name} (internal)` : name;
