@@ -1,22 +1,9 @@
 // Decides when a command does not have to monitor the new tasks of a version that is already running.
 
-import type { ServiceState, ServiceStates } from '../../shared/project/wait/service-state.ts';
+import type { ServiceState } from '../../shared/project/wait/service-state.ts';
 
 /** Reports whether a task of the current version has outlasted the monitor period, and no replica is failing. */
 export function isProven(state: ServiceState | undefined, wallMs: number): boolean {
   if (state === undefined || state.isUpdating || state.failing.length > 0) return false;
   return state.running.some(({ sinceMs }) => sinceMs + state.monitorMs <= wallMs);
-}
-
-/** Returns the states without the monitor period of the `proven` services. The period applies again once a task has failed. */
-export function withoutMonitorPeriod(
-  states: ServiceStates,
-  proven: ReadonlySet<string> | undefined,
-): ServiceStates {
-  return new Map(
-    Array.from(states, ([name, state]) => [
-      name,
-      proven?.has(name) && state.failing.length === 0 ? { ...state, isStable: true } : state,
-    ]),
-  );
 }

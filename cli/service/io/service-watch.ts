@@ -11,7 +11,7 @@ import {
 import type { Engine } from '../../engine/io/engine.ts';
 import { follow } from '../../follow/io/follow.ts';
 import { repeat } from '../../follow/io/repeat.ts';
-import { isProven, withoutMonitorPeriod } from '../proven-version.ts';
+import { isProven } from '../proven-version.ts';
 import { ProgressDisplay } from './progress-display.ts';
 import { lastOutput } from './service-logs.ts';
 
@@ -41,11 +41,10 @@ export async function watchServices(
   const deadlineMs = () => times.sinceMs + options.withinMs;
   const operation = { subject, check: 'shoal service ls', signal: options.signal, deadlineMs };
   const outcome = await follow<ServiceStates | WaitFailure>(operation, async (show) => {
-    const found = await statesOf(engine, names, options.ignoresUpdates === true);
+    const found = await statesOf(engine, names, options);
     const now = { monotonicMs: performance.now(), wallMs: Date.now() };
-    const monitored = monitor(found, observed, now);
-    observed = monitored.observations;
-    const states = withoutMonitorPeriod(monitored.states, options.proven);
+    const { states, observations } = monitor(found, observed, now);
+    observed = observations;
     const result = checkWait(states, isOver(states), options, times, now.monotonicMs);
     if (result.kind === 'over') return states;
     const all = [...states.values()];
@@ -65,14 +64,14 @@ export async function provenServices(
   engine: Engine,
   names: readonly string[],
 ): Promise<Set<string>> {
-  const states = await repeat(() => statesOf(engine, names, false), { signal: engine.signal });
+  const states = await repeat(() => statesOf(engine, names, {}), { signal: engine.signal });
   return new Set(names.filter((name) => isProven(states.get(name), Date.now())));
 }
 
 async function statesOf(
   engine: Engine,
   names: readonly string[],
-  ignoresUpdates: boolean,
+  { ignoresUpdates, proven }: Pick<WatchOptions, 'ignoresUpdates' | 'proven'>,
 ): Promise<ServiceStates> {
   if (names.length === 0) return new Map();
   const reads = [
@@ -92,6 +91,10 @@ async function statesOf(
     throw new Error(`service ${gone} was removed while waiting for its tasks`);
   const tasks = await reads[1];
   const stateOf = (service: ServiceJson) =>
-    stateOfJson(ignoresUpdates ? { ...service, UpdateStatus: {} } : service, tasks);
+    stateOfJson(
+      ignoresUpdates ? { ...service, UpdateStatus: {} } : service,
+      tasks,
+      proven?.has(service.Spec.Name),
+    );
   return new Map(services.map((service) => [service.Spec.Name, stateOf(service)]));
 }

@@ -149,7 +149,10 @@ async function updateUsers(
     },
     async untilSomeFinish(active) {
       const readyIn = (states: ServiceStates) =>
-        active.filter(({ Spec }) => states.get(Spec.Name)?.reached.healthy);
+        active.filter(({ Spec }) => {
+          const state = states.get(Spec.Name);
+          return state?.hasReadyTasks || state?.reached.healthy;
+        });
       const hasFailed = (state: ServiceState) => state.failure !== undefined && isOpen(state);
       const states = await watch((all) => readyIn(all).length > 0 && !all.values().some(hasFailed));
       for (const [name, state] of states) if (!isOpen(state)) watched.delete(name);

@@ -1,9 +1,10 @@
-// Reads replicas from the Engine API's JSON. It shows neither a task's readiness nor the state of the task's node.
+// Reads replicas from the Engine API's JSON. It shows only whether a task has ever been ready, and neither the health check
+// of the task's image nor the state of its node.
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
 import { nsToMs } from '../../docker/units.ts';
 import { taskJsonReason } from '../../reasons/read.ts';
-import { isServerSpec, restartCondition } from '../service/lifecycle.ts';
+import { hasHealthcheck, isServerSpec, restartCondition } from '../service/lifecycle.ts';
 import { type Replica, replicasIn } from './replica.ts';
 import { hasClients, type TaskFacts } from './task.ts';
 
@@ -23,6 +24,7 @@ export function replicasOfJson(
       maxAttempts: policy.MaxAttempts ?? 0,
     },
     hasClients: hasClients(Labels, EndpointSpec?.Ports),
+    isUnchecked: !hasHealthcheck(container),
     mountTargets: (container.Mounts ?? []).flatMap(({ Target }) => Target || []),
   };
   const facts = tasks.map((task): TaskFacts => {
@@ -41,6 +43,7 @@ export function replicasOfJson(
       isWanted: DesiredState !== 'shutdown' && DesiredState !== 'remove',
       isRemoved: DesiredState === 'remove',
       isHeldBack: DesiredState === 'ready',
+      isHealthy: Status.ReadyAt !== undefined,
       error: Status.Err ?? '',
       reason,
       awaitsResponse: reason?.code === 'awaits-response',

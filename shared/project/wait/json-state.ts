@@ -7,9 +7,13 @@ import { type ServiceState, serviceState } from './service-state.ts';
 
 /**
  * Computes the progress of a service from the Engine API's JSON. `tasks` can also contain those of other services, but
- * none of an earlier spec.
+ * none of an earlier spec. `hasWorked` is whether the spec is known to have worked before.
  */
-export function stateOfJson(service: ServiceJson, tasks: readonly TaskJson[]): ServiceState {
+export function stateOfJson(
+  service: ServiceJson,
+  tasks: readonly TaskJson[],
+  hasWorked = false,
+): ServiceState {
   const { Spec, ServiceStatus, UpdateStatus, PreStartStatus } = service;
   const own = tasks.filter(({ ServiceID }) => ServiceID === service.ID);
   const step = own.find(({ ID }) => ID === PreStartStatus?.TaskID);
@@ -34,6 +38,8 @@ export function stateOfJson(service: ServiceJson, tasks: readonly TaskJson[]): S
       reason: step && taskJsonReason(step.Status),
     },
     hasCommand: Command.length + Args.length > 0,
+    // A task that restarts in its container has the new spec before it stops, so only the update shows its progress.
+    isProven: hasWorked && !['updating', 'rollback_started'].includes(UpdateStatus?.State ?? ''),
   };
   return serviceState(facts, replicasOfJson(Spec, own));
 }

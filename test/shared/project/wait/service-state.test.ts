@@ -17,6 +17,7 @@ function stateOf(
   slots: readonly string[],
   more: Partial<ServiceJson> = {},
   status: Partial<TaskJson['Status']> = {},
+  hasWorked = false,
 ) {
   const all = slots.flatMap((slot, at) =>
     slot.split(' ').map((State) => ({ State, Slot: at + 1 })),
@@ -49,7 +50,7 @@ function stateOf(
       },
     }),
   );
-  return stateOfJson(service, tasks);
+  return stateOfJson(service, tasks, hasWorked);
 }
 
 for (const [mode, states, started, healthy, completed] of [
@@ -395,4 +396,19 @@ test('a wait for the completion of a service that is always restarted fails', (t
   );
   t.is(failureOf(server, 'healthy'), undefined);
   t.is(failureOf(stateOf(JOB, ['running']), 'completed'), undefined);
+});
+
+test('a spec that has worked has a short monitor period, once its update has ended', (t) => {
+  const stateIn = (State: string, hasWorked: boolean) =>
+    stateOf(
+      REPLICATED,
+      ['running', 'running'],
+      { UpdateStatus: { State } },
+      { ReadyAt: '2026-01-03' },
+      hasWorked,
+    );
+  t.like(stateIn('completed', true), { monitorMs: 1000, reached: { healthy: true } });
+  t.like(stateIn('completed', false), { monitorMs: 5000, reached: { healthy: true } });
+  for (const state of ['updating', 'rollback_started'])
+    t.false(stateIn(state, true).reached.healthy);
 });
