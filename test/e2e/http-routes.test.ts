@@ -354,6 +354,7 @@ test.serial('a wrong port is explained, and a correction needs no new task', asy
     problem.test(await cluster.shoal(manager, 'service', 'explain', 'shop_web')),
   );
   t.regex(await cluster.shoal(manager, 'route', 'ls', '--format', 'json'), problem);
+  t.regex(await curlShop(manager), /^Hello from /, 'the tasks keep their old port');
   await setPort(8080);
   t.regex(await until('the shop', () => curlShop(manager)), /^Hello from /);
 });

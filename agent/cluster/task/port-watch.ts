@@ -144,7 +144,7 @@ function canObserveTargets({ spec, ports, jobIteration }: Task): boolean {
 
 const WORDING = {
   awaited: {
-    uses: 'an address is to move to',
+    uses: 'an address of the service uses',
     remedy: 'correct the port, or change the application in the same deployment',
   },
   route: {

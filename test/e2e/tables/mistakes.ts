@@ -131,7 +131,7 @@ export const MISTAKES: readonly Mistake[] = [
     earlier: { ...listening('3000'), 'x-http': { host: 'typo.example.test', port: 3000 } },
     service: { ...listening('3000'), 'x-http': { host: 'typo.example.test', port: 300 } },
     code: 1,
-    cause: /an address is to move to port 300, but the container listens on port 3000/,
+    cause: /an address of the service uses port 300, but the container listens on port 3000/,
     fix: /correct the port, or change the application/,
   },
   {

@@ -164,7 +164,7 @@ test('a task reports an awaited port, however late it opens', async (t) => {
   await run(1_000);
   runner.update(wanted({ ...ROUTED, awaitedPorts: { ports: [40_000] } }));
   t.is(await run(1), 'serving, ready');
-  t.regex(reports.at(-1)?.err ?? '', /move to port 40000, but the container listens on port 8000/);
+  t.regex(reports.at(-1)?.err ?? '', /uses port 40000, but the container listens on port 8000/);
   listening.add('40000/tcp');
   await run(1);
   t.like(reports.at(-1), { err: '', listeners: { ports: [8000, 40_000] } });
