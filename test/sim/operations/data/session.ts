@@ -182,7 +182,6 @@ export class Session extends Client {
   /** Runs `shoal volume use`, which names the copy that it chooses. */
   async useCopy(source: string, nodeId: string): Promise<void> {
     await this.changeLocation('use', source, nodeId);
-    this.restarts.choose(source, nodeId);
     for (const stack of STACKS) {
       if (this.writes.isNewest(stack, source, nodeId)) this.writes.separate(stack, source);
       else this.writes.choose(stack, source, nodeId);

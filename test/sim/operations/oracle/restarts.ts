@@ -39,7 +39,7 @@ export class RestartRules implements Observer {
   readonly #unstarted = new Set<string>();
   /** The ids of the tasks whose node was rebooting when the leader decided to stop them. */
   readonly #rebooted = new Set<string>();
-  /** The ids of the tasks that had another copy than the one that `shoal volume use` has chosen. */
+  /** The ids of the tasks whose copy the user has abandoned with `shoal volume use`. */
   readonly #overruled = new Set<string>();
   /** By task id, the numbers of the runs that have ended, and that the store has yet to receive. */
   readonly #exits = new Map<string, number[]>();
@@ -92,16 +92,11 @@ export class RestartRules implements Observer {
     }
   }
 
-  /** `shoal volume use` has named the node with whose copy of a volume or a host path the services continue. */
-  choose(name: string, nodeId: string): void {
-    for (const task of this.#world.store.all('task'))
-      if (task.nodeId !== nodeId && storageNames(task).includes(name)) this.#overruled.add(task.id);
-  }
-
   committed(batch: ChangeBatch): void {
     for (const { table, action, object, previous } of batch.changes) {
       if (table === 'service' && action !== 'remove') this.#readService(object, previous);
       if (table === 'location' && previous !== undefined) this.#readMove(object, previous);
+      if (table === 'location' && object.succession?.untilMs) this.#readChoice(object, previous);
       if (table !== 'task' || action !== 'update' || previous === undefined) continue;
       if (object.status?.restarts !== previous.status?.restarts) this.#checkExits(object, batch);
       if (!previous.restartsInPlace) this.#ofSwarm.add(object.id);
@@ -156,6 +151,12 @@ export class RestartRules implements Observer {
     if (!isRestart) this.#versions.set(id, specVersion);
     else if (preStart !== undefined && previous.preStart === undefined)
       this.#world.fail('restarts', `the restart of ${spec?.name} runs its step again`);
+  }
+
+  #readChoice({ nodeId, volume }: VolumeLocation, previous: VolumeLocation | undefined): void {
+    if (previous?.succession?.untilMs) return;
+    for (const task of this.#world.store.tasksOfNode(nodeId))
+      if (storageNames(task).includes(volume)) this.#overruled.add(task.id);
   }
 
   #readMove(location: VolumeLocation, previous: VolumeLocation): void {
