@@ -255,3 +255,17 @@ test.serial('a new target and a version that returns status 500 fail no request'
   );
   t.deepEqual((await stopLoad()).failed, []);
 });
+
+test.serial('a database keeps running if its new image cannot be downloaded', async (t) => {
+  const ids = async () => (await cluster.running(manager, 'shop_db', 1)).map(({ ID }) => ID);
+  const before = await ids();
+  await cluster.ok(
+    manager,
+    'service update -d --no-resolve-image --image 127.0.0.1:9/db:2 shop_db',
+  );
+  const state = () => cluster.ok(manager, 'service inspect -f {{.UpdateStatus.State}} shop_db');
+  await until('the update to pause', async () => (await state()).trim() === 'paused');
+  const tasks = await cluster.ok(manager, 'service ps --no-trunc shop_db');
+  t.regex(tasks, /db:2 .* Rejected .*127\.0\.0\.1:9/);
+  t.deepEqual([await ids(), await query('select 1')], [before, '1']);
+});
