@@ -241,6 +241,9 @@ export class Observer {
       secrets: filesIn(`${root}/run/secrets`),
       files: { ...filesIn(`${root}${SETTINGS}`), ...Object.fromEntries(seeds) },
       mounts,
+      networks: Object.keys(running.NetworkSettings.Networks)
+        .filter((name) => name.startsWith(`${this.#author.stack}_`))
+        .sort(),
     };
   }
 

@@ -29,6 +29,7 @@ const DB: Container = {
   secrets: { key7: 'value-8' },
   files: {},
   mounts: [DATA],
+  networks: ['shop_default'],
 };
 const stackOf = (containers: readonly Container[], endpoints = {}): Snapshot => ({
   containers,
@@ -143,6 +144,13 @@ test('rows that replicas do not see need the problem that describes them', (t) =
   t.deepEqual(acceptedFor(split), ['copies-separate']);
   t.deepEqual(acceptedFor(stackOf([DB, SECOND])), ['data-left-behind']);
   t.deepEqual(acceptedFor(stackOf([DB])), ['data-left-behind']);
+});
+
+test('the oracle accepts a replacement for a renamed network only if the container shows it', (t) => {
+  const rulesWith = (networks: readonly string[]) =>
+    rulesOf('Update shop_db4: networks', { after: withDb({ networks }), recreated: new Set() });
+  t.deepEqual(rulesWith(['shop_default-2']), []);
+  t.deepEqual(rulesWith(['shop_default']), ['replaced']);
 });
 
 const KEPT_SECRET = { after: withDb({ secrets: { key7: 'value-9' } }) };

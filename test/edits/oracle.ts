@@ -316,6 +316,7 @@ const checkReplacement: Check = function* (change, success, plan) {
         changedKeys(change, 'files').some((key) => volume.includes(`-${key}-`)),
       )
       .map(({ path }) => path),
+    ...(isDeepStrictEqual(old[0]?.networks, now[0]?.networks) ? [] : ['networks']),
     ...now.filter(({ imageId }) => imageId !== old[0]?.imageId).map(({ image }) => image),
     ...[...lacking(old, now), ...lacking(now, old)].flatMap((mount) => [
       mount.path,

@@ -24,6 +24,8 @@ export type Container = Readonly<{
   /** The content of each config, read-only bind and seeded bind, by its name in the project. */
   files: Readonly<Record<string, string>>;
   mounts: readonly DataMount[];
+  /** The sorted names of the stack's networks to which the container is attached. */
+  networks: readonly string[];
 }>;
 
 /** A problem of one of the stack's services in `shoal status`. */
