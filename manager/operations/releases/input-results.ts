@@ -1,4 +1,4 @@
-// Decides whether the images, files, variables and secrets that a release changes are in its services.
+// Decides whether the images, files, variables, secrets and other settings that a release changes are in its services.
 
 import type { InputResultJson, ResultSeverity } from '../../../shared/docker/api/release.ts';
 import { withoutDigest } from '../../../shared/docker/reference.ts';
@@ -8,6 +8,7 @@ import type {
   ReleaseService,
   ServiceSpec,
 } from '../../../shared/gen/shoal/v1/objects.ts';
+import { shownTaskSpec } from '../../../shared/model/service/task-defaults.ts';
 import { differingKeys, type Parts, partsOf } from '../../../shared/project/plan/differences.ts';
 import { viewOfStored } from '../../../shared/project/plan/stored-view.ts';
 import { invalid } from '../../model/errors.ts';
@@ -28,7 +29,7 @@ type Outcome = Readonly<{
 
 const SHIPPED_FILES = 'shipped files at';
 
-/** The kinds of inputs, by the plan's names of the settings. */
+/** The kinds of inputs, by the plan's names of the settings. Any other name is of the kind `setting`. */
 const KINDS: ReadonlyMap<string, InputResultJson['Kind']> = new Map([
   ['image', 'image'],
   ['config', 'file'],
@@ -37,6 +38,9 @@ const KINDS: ReadonlyMap<string, InputResultJson['Kind']> = new Map([
   ['secret', 'secret'],
   ['route secret', 'secret'],
 ]);
+
+/** Scaling, restarts and logins change these settings at any time, so they are no inputs of a release. */
+const TRANSIENT_SETTINGS = ['replicas', 'forced update', 'registry credentials'];
 
 /** Returns one result for each changed service, kind of input and outcome. */
 export function inputResults(view: ReadView, release: Release, ending: Ending): InputResult[] {
@@ -53,15 +57,19 @@ export function inputResults(view: ReadView, release: Release, ending: Ending): 
     const changedTargets = new Set<string | undefined>();
     for (const key of differingKeys(base, wanted)) {
       const { setting = '', item } = wanted.get(key) ?? base.get(key) ?? {};
-      const [kind, outcome] = [KINDS.get(setting), replaced.includes(key) ? ofReplaced : ofKept];
-      if (kind === undefined || outcome === undefined) continue;
+      const kind = KINDS.get(setting) ?? 'setting';
+      const outcome = replaced.includes(key) ? withSeverityOf(kind, ofReplaced, ending) : ofKept;
+      // A new service has all settings, and its image has their result.
+      const isListed = entry.action === 'update' && !TRANSIENT_SETTINGS.includes(setting);
+      if (outcome === undefined || (kind === 'setting' && !isListed)) continue;
       if (setting === SHIPPED_FILES) {
         changedTargets.add(item);
         if (outcome.result === 'applied' && kept.some(({ target }) => target === item)) continue;
       }
       const group = `${kind} ${outcome.reason}`;
       const result = results.get(group) ?? { service: entry.name, kind, names: [], ...outcome };
-      result.names.push(item ?? withoutDigest(spec?.task?.container?.image ?? ''));
+      const image = withoutDigest(spec?.task?.container?.image ?? '');
+      result.names.push(kind === 'setting' ? `${setting} ${item ?? ''}`.trim() : (item ?? image));
       results.set(group, result);
     }
     const ofKeptFiles = kept.map((bind): InputResult => {
@@ -94,8 +102,16 @@ export function skippedResults(skipped: readonly InputResult[]): InputResult[] {
   });
 }
 
+/** An operator can tune a setting, such as a limit, during a release. That is no reason to roll the release back. */
+function withSeverityOf(kind: string, replaced: Outcome | undefined, ending: Ending) {
+  const isTuned = replaced !== undefined && kind === 'setting' && ending === 'ready';
+  return isTuned ? ({ ...replaced, severity: 'warning' } as const) : replaced;
+}
+
+/** Clients send default values back, which changes no input. */
 function inputsOf(spec: ServiceSpec | undefined): Parts {
-  return spec ? partsOf(viewOfStored(spec)) : new Map();
+  if (spec === undefined) return new Map();
+  return partsOf(viewOfStored({ ...spec, task: spec.task && shownTaskSpec(spec.task) }));
 }
 
 /** Reports whether an input that was not applied is a failure. */

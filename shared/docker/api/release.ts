@@ -82,8 +82,8 @@ export type ResultSeverity = 'none' | 'warning' | 'failure';
 
 export type InputResultJson = Readonly<{
   Service: string;
-  /** A `file` is a config, or the shipped files of a bind. */
-  Kind: 'image' | 'file' | 'variable' | 'secret';
+  /** A `file` is a config, or the shipped files of a bind. A `setting` is any other part of a service that is updated. */
+  Kind: 'image' | 'file' | 'variable' | 'secret' | 'setting';
   /** The names of the inputs that have this result. The values of variables and secrets are never included. */
   Names: readonly string[];
   /** `held` is an input that stays as it is on purpose, like the image of a database. */

@@ -147,6 +147,26 @@ test('a release fails if someone replaces one of its inputs, but not for another
   );
 });
 
+test('a verdict has the other changed settings, and warns if someone replaces one', async (t) => {
+  const world = t.context;
+  const web = (user: string, team: string) =>
+    spec('web', 'web', {
+      labels: { team },
+      task: { container: { image: 'web', user } },
+      update: { monitorNs: 2e9 },
+    });
+  await world.deploy([web('root', 'a')]);
+  t.deepEqual(inputsOf(await world.deploy([web('app', 'b')])), [
+    'shop_web setting label team,user: applied none',
+  ]);
+  await world.submit([web('nobody', 'b')]);
+  await world.cluster.run(500);
+  await world.edit('web', () => web('root', 'b'));
+  const release = await world.untilEnded();
+  t.is(release.state, 'deployed');
+  t.deepEqual(inputsOf(release), ['shop_web setting user: not-applied warning']);
+});
+
 test('a verdict appears when the release ends, and only for the services in the scope', async (t) => {
   const world = t.context;
   const listed = async (caller = SOCKET_CALLER) =>
