@@ -37,8 +37,7 @@ import { type SlotId, slotIdOf } from '../../model/services/replica-tasks.ts';
 import { isUpdating } from '../../model/services/service-policy.ts';
 import { peersOf } from '../../model/volumes/locations/bindings.ts';
 import { setOfLocation } from '../../model/volumes/locations/volume-set.ts';
-import type { Change, ChangeBatch } from '../../store/types.ts';
-import type { Account } from '../scheduler/account.ts';
+import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
 import type { ClusterContext, TaskLifetime } from './context.ts';
 import { stateOf } from './draft.ts';
 import { EvictionLimiter } from './eviction.ts';
@@ -54,10 +53,14 @@ const ROUND_TASKS = 2_000;
 const BROKEN_RETRY_MS = 5000;
 const DEFAULT_HISTORY_LIMIT = 5; // Swarm's default
 
+/** Returns the highest replica count that has room, or undefined if `replicas` has. */
+type RoomCheck = (service: Service, replicas: number) => Readonly<{ replicas: number }> | undefined;
+
 export type OrchestratorDeps = LeaderDeps &
   Readonly<{
     autoscaler?: Required<Pick<ClusterContext, 'activityOf'>>;
-    account?: Pick<Account, 'withRoomCheck'>;
+    /** The scheduler's account of the nodes. */
+    account?: { withRoomCheck<T>(view: ReadView, run: (check: RoomCheck) => T): T };
   }>;
 
 /** Runs the leader loop that orchestrates services and jobs. Resolves when `signal` aborts. */

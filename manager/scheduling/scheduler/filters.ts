@@ -1,6 +1,5 @@
 import { MIB, NANO_CPUS_PER_CPU } from '../../../shared/docker/units.ts';
 import {
-  type Node,
   NodeAvailability,
   NodeState,
   type Platform,
@@ -25,6 +24,7 @@ import { supports, unsupportedMessage } from '../../../shared/version-gates/supp
 import { type Feature, gatedFeatures, VERSION_GATES } from '../../../shared/version-gates/table.ts';
 import { isJoining, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { isOutwardOnly } from '../../model/nodes/outward-only.ts';
+import { hasPlatform, normalArchitecture } from '../../model/nodes/platform.ts';
 import type { StorageView } from '../../model/volumes/claims.ts';
 import { type AffinityRule, affinityFilter } from './affinity.ts';
 import { type DeletingNodes, deletionFilter } from './deletion-filter.ts';
@@ -322,16 +322,6 @@ function parsed(expressions: readonly string[]): Constraint[] | undefined {
   }
 }
 
-/** Reports whether a node has one of the platforms. An empty list allows all. */
-export function hasPlatform({ description }: Node, platforms: readonly Platform[]): boolean {
-  const os = (description?.platform?.os ?? '').toLowerCase();
-  const architecture = normalArchitecture(description?.platform?.architecture ?? '');
-  const matches = (platform: Platform) =>
-    (platform.os === '' || platform.os.toLowerCase() === os) &&
-    (platform.architecture === '' || normalArchitecture(platform.architecture) === architecture);
-  return platforms.length === 0 || platforms.some(matches);
-}
-
 function platformFilter(platforms: readonly Platform[]): Filter {
   const wanted = platforms.map(({ os, architecture }) => ({
     os: os.toLowerCase(),
@@ -349,12 +339,6 @@ function platformFilter(platforms: readonly Platform[]): Filter {
 }
 
 /** Converts the kernel's name for an architecture to Go's name. */
-function normalArchitecture(architecture: string): string {
-  const name = architecture.toLowerCase();
-  if (name === 'x86_64') return 'amd64';
-  return name === 'aarch64' ? 'arm64' : name;
-}
-
 function hostPortFilter(ports: readonly string[]): Filter {
   return {
     key: `ports ${ports.join()}`,
