@@ -72,14 +72,6 @@ async function hostOf(service: string): Promise<string | undefined> {
   return nodes.find(({ ID }) => ID === task?.NodeID)?.Description.Hostname;
 }
 
-for (let version = 1; version <= UPDATES; version++) {
-  test.serial(`update ${version} of the code loses no request`, async (t) => {
-    await setVersion(project, `v${version}`);
-    t.deepEqual(await failuresDuring(t, deploy), []);
-    t.is(await site().title(), `Uploads v${version}`);
-  });
-}
-
 for (const service of ['web', 'nginx']) {
   test.serial(`a restart of ${service} loses no request`, async (t) => {
     t.deepEqual(await failuresDuring(t, () => shoal('restart', `django_${service}`)), []);
@@ -97,6 +89,14 @@ test.serial('a move of the database fails only a request that is connected to it
   };
   checkOnlyOpenConnectionFailed(t, await failuresDuring(t, move));
 });
+
+for (let version = 1; version <= UPDATES; version++) {
+  test.serial(`update ${version} of the code loses no request`, async (t) => {
+    await setVersion(project, `v${version}`);
+    t.deepEqual(await failuresDuring(t, deploy), []);
+    t.is(await site().title(), `Uploads v${version}`);
+  });
+}
 
 test.serial('a drain of the other services loses no request', async (t) => {
   t.deepEqual(await failuresDuring(t, () => shoal('node', 'drain', 'h2', '--wait')), []);
