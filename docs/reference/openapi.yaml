@@ -11989,13 +11989,14 @@ components:
         Service:
           type: string
         Kind:
-          description: A `file` is a config, or the shipped files of a bind.
+          description: A `file` is a config, or the shipped files of a bind. A `setting` is any other part of a service that is updated.
           type: string
           enum:
             - image
             - file
             - variable
             - secret
+            - setting
         Names:
           description: The names of the inputs that have this result. The values of variables and secrets are never included.
           type: array

@@ -190,7 +190,8 @@ async function start(session: Session, spec: ServiceSpec): Promise<void> {
   if (isBad(spec) || isJob(spec)) return;
   const { updateStatus, preStart } = session.service(name) ?? {};
   // A new service has no replicas until its migration has succeeded, so the user repeats one that was killed.
-  const lacksStep = preStart && updateStatus?.state === 'paused' && session.ready(name).length === 0;
+  const lacksStep =
+    preStart && updateStatus?.state === 'paused' && session.ready(name).length === 0;
   if (lacksStep || updateStatus?.message.includes('paused by request'))
     await session.change(name, (live) => live, { serviceAction: 'resume' });
   if (replicasOf(spec) === 0) await session.change(name, (live) => withReplicas(live, 1));
