@@ -166,8 +166,13 @@ async function settle(session: Session): Promise<void> {
     40 * 60_000,
     1_000,
   );
-  for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
+  const startAll = async () => {
+    for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
+  };
+  await startAll();
   const haveMovesEnded = () => [...unfinishedMoves(store)].length === 0;
+  // An update that was still waiting can have stopped a replica since then.
+  if (!(await world.reaches(haveMovesEnded, 60_000, 1_000))) await startAll();
   // A move waits for the other members of its availability group, which a bad version keeps from running.
   if (hasBadVersion(world) && !(await world.reaches(haveMovesEnded, 60_000, 1_000)))
     for (const { volume, move } of [...store.sorted('location')].filter(isRefusedMove))
