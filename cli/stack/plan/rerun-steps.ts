@@ -83,8 +83,11 @@ function rerunOf(
   const { Mode, Labels = {}, EndpointSpec } = Spec;
   if (Mode.ReplicatedJob !== undefined || Mode.GlobalJob !== undefined) return resubmitted;
   if (PreStartStatus !== undefined) return PreStartStatus.Failed ? forced : undefined;
+  // The old tasks of a failed update can still be running.
   const hasExited =
-    tasks.length > 0 && tasks.every(({ DesiredState }) => DesiredState === 'shutdown');
+    !service.ServiceStatus?.RunningTasks &&
+    tasks.length > 0 &&
+    tasks.every(({ DesiredState }) => DesiredState === 'shutdown');
   if (hasExited && (oneShots.has(Spec.Name) || finishesOnSuccess(Labels, EndpointSpec?.Ports)))
     return forced;
   const waits = needs.filter(({ on }) => on === Spec.Name).map(({ until }) => until);
