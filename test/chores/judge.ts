@@ -104,9 +104,11 @@ function judgeReplica(situation: Situation, slot: Slot): Finding[] {
 /** Reports whether the replica, or one that it shares storage with, has data that cannot leave the absent host. */
 function mayWait({ project, written, away }: Situation, slot: Slot): boolean {
   if (away === undefined) return false;
-  const isTied = (mount: Mount, index: number) => {
+  const isTied = (mount: Mount, { service, index }: Slot) => {
     const { bindsFrom, isImmovable = false } = PLACES[mount.place];
     if (away.absence === 'drained') return isImmovable;
+    // The manual lets the anonymous volume of a single replica count as data from the start.
+    if (mount.place === 'anonymous' && service.replicas === 1) return true;
     return (
       bindsFrom === 'start' || (bindsFrom === 'first-write' && written.has(copyKey(mount, index)))
     );
@@ -114,7 +116,7 @@ function mayWait({ project, written, away }: Situation, slot: Slot): boolean {
   return sharingWith(project, slot).some(
     ({ service, index }) =>
       away.before[service.name]?.[index]?.running?.host === away.host &&
-      service.mounts.some((mount) => isTied(mount, index)),
+      service.mounts.some((mount) => isTied(mount, { service, index })),
   );
 }
 
