@@ -2,6 +2,7 @@
 
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { STACK_LABEL } from '../../labels/names.ts';
+import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
 import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
 import { hasOneTask } from '../compose/one-task.ts';
 import { absolutePath } from '../compose/paths.ts';
@@ -23,7 +24,8 @@ export function withNamedVolumes(
   const { Name, Mode, TaskTemplate } = spec;
   const [summary, notes]: [SummaryLine[], string[]] = [[], []];
   if (!mountsOf(spec).some(isAnonymous)) return { spec, summary, notes };
-  const deployed = live.filter((each) => each.Name === Name).flatMap(mountsOf);
+  const running = live.find((each) => each.Name === Name);
+  const deployed = running === undefined ? [] : mountsOf(running);
   const Mounts = mountsOf(spec).map((mount) => {
     if (!isAnonymous(mount)) return mount;
     const { Target = '' } = mount;
@@ -39,7 +41,11 @@ export function withNamedVolumes(
       );
       return mount;
     }
-    if (!hasOneTask(spec) && !isDeployed) return mount;
+    // A name would replace the tasks of a service that has only been scaled down.
+    const isNamedByNodes =
+      hasComposeLifecycle(running?.Labels) &&
+      deployed.some((each) => isAnonymous(each) && each.Target === Target);
+    if ((!hasOneTask(spec) || isNamedByNodes) && !isDeployed) return mount;
     summary.push({
       text: `anonymous volume ${Target} of ${Name}: volume ${Source}`,
       entry: { heading: 'Kept in an anonymous volume', item: `${Name}:${Target}` },

@@ -3,6 +3,7 @@
 import type { MountJson, ServiceSpecJson } from '../../docker/api/service-spec.ts';
 import { IMAGE_VOLUME_LABEL, STACK_LABEL } from '../../labels/names.ts';
 import { databaseOfDirectory } from '../../model/service/databases.ts';
+import { hasComposeLifecycle } from '../../model/service/lifecycle.ts';
 import { startsDatabase } from '../../model/service/server-command.ts';
 import { anonymousVolumeSource } from '../../model/volume/derived-volumes.ts';
 import type { MeaningOf } from '../compose/meaning.ts';
@@ -58,7 +59,9 @@ export class ImageVolumes {
           unbuilt.has(key) && deployed === undefined
             ? { problem: '' }
             : await this.#declared(image, imageOf(deployed));
-        return withImageVolumes(spec, this.#stack, declared, deployed);
+        // A new mount would replace the tasks of a service that has only been scaled down.
+        const isNamedByNodes = hasComposeLifecycle(deployed?.Labels) && image === imageOf(deployed);
+        return withImageVolumes(spec, this.#stack, declared, deployed, isNamedByNodes);
       }),
     );
     return {
@@ -85,6 +88,7 @@ function withImageVolumes(
   stack: string,
   declared: Declared,
   live: ServiceSpecJson | undefined,
+  isNamedByNodes: boolean,
 ): Converted {
   const { Name, Mode, TaskTemplate } = spec;
   const [summary, notes]: [SummaryLine[], string[]] = [[], []];
@@ -111,7 +115,7 @@ function withImageVolumes(
       );
       return [];
     }
-    if (!hasOneTask(spec) && !isDeployed) return [];
+    if ((!hasOneTask(spec) || isNamedByNodes) && !isDeployed) return [];
     summary.push({
       text: `VOLUME ${Target} of the image of ${Name}: volume ${Source}`,
       entry: {
