@@ -68,6 +68,13 @@ test("a service with an image's volume equals its Compose file", async (t) => {
   t.like(await resolve({ tmpfs: '/run:exec' }, { live: spec }), { spec, notes: '' });
 });
 
+test('a service that is scaled down to one replica leaves the volume to its node until its image changes', async (t) => {
+  const { spec: live } = await resolve({ deploy: { replicas: 2 } });
+  t.deepEqual((await resolve({}, { live })).sources, []);
+  const { spec: other } = await resolve({ image: 'db:2' });
+  t.deepEqual((await resolve({}, { live: other })).sources, [SOURCE]);
+});
+
 test('several replicas leave the volume to their nodes unless they already have it, and other modes get a warning', async (t) => {
   t.like(await resolve({ deploy: { replicas: 2 } }), { sources: [], notes: '' });
   for (const deploy of [{ mode: 'global' }, { mode: 'replicated-job' }]) {
