@@ -99,11 +99,7 @@ test.serial('a crash keeps the files and the address, and ends the connections',
   t.false(await isConnected());
   await untilRun('side', 1);
   t.is(await exec('side', 'wget -qO- http://127.0.0.1'), 'page');
-  t.is(
-    await host.docker('service ps --format {{.Error}} app_side'),
-    '',
-    'the sidecar has not failed',
-  );
+  t.notRegex(await host.docker('service ps --format {{.CurrentState}} app_side'), /Failed/);
 });
 
 test.serial('a restarted container has no socket of the previous run', async (t) => {

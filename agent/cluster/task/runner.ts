@@ -5,7 +5,7 @@ import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
-import type { Reason } from '../../../shared/reasons/codes.ts';
+import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import { errorReason } from '../../../shared/reasons/error.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { survivesReboot } from '../../containers/runtime/record.ts';
@@ -294,13 +294,21 @@ export class TaskRunner {
       !adopted.state.isHostShutdown;
     if (isWanted && canBeDamaged && runs.allowsRestart(cause)) {
       this.#report({ ...last, state: TaskState.FAILED, error: NOT_ON_DISK });
-    } else if (isWanted && runs.endRun(this.#statusOf(exitOfRun(last, cause)), cause)) {
+    } else if (isWanted && runs.endRun(this.#statusOf(this.#exitOf(last, cause)), cause)) {
       this.#state = { phase: 'restarting' };
       this.#existing = undefined;
       this.#process = undefined;
       this.#isRestart = false;
       this.#restartRequest = new AbortController();
     } else this.#report(this.#task.restartsInPlace ? finalExit(last, cause) : last);
+  }
+
+  /** The loss of a shared network is no failure of the task, but the history names it. */
+  #exitOf(last: Report, cause: RunEnd['cause']): Report {
+    const exit = exitOfRun(last, cause);
+    const { error } = last;
+    const hasLostNetwork = this.#process?.hasLostNetwork && error?.code === 'unhealthy';
+    return hasLostNetwork ? { ...exit, error: other(error.output) } : exit;
   }
 
   #causeOf(last: Report, event: RunnerEvent): RunEnd['cause'] {
