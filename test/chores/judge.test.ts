@@ -94,7 +94,7 @@ const WAITS: readonly [PlaceName, 'written' | 'unwritten', Absence, boolean][] =
   ['hostPath', 'unwritten', 'down', true],
   ['hostPath', 'unwritten', 'drained', true],
   ['databaseVolume', 'unwritten', 'down', true],
-  ['anonymous', 'unwritten', 'down', false],
+  ['anonymous', 'unwritten', 'down', true],
   ['anonymous', 'written', 'down', true],
   ['imageVolume', 'unwritten', 'down', false],
   ['imageVolume', 'written', 'down', true],
@@ -115,6 +115,15 @@ for (const [place, state, absence, mayWait] of WAITS) {
     t.is(findingsWithout('h2', { web: [waiting(1)] }).length, 1);
   });
 }
+
+test('one of several replicas must not wait for an unwritten anonymous volume', (t) => {
+  const project = projectOf(service('web', 2, mount('anonymous')));
+  const before = { web: [running(1, 'h1'), running(2, 'h2')] };
+  const away = { host: 'h1', absence: 'down', before } as const;
+  t.deepEqual(findingsOf(project, before, { web: [waiting(1), running(2, 'h2')] }, { away }), [
+    'web.1 does not run: pending',
+  ]);
+});
 
 test('a task that is still being scheduled does not count as waiting', (t) => {
   const before = { web: [running(1, 'h1')] };
