@@ -9,6 +9,7 @@ import {
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
+import { KILLED_EXIT_CODE } from '../../../shared/model/container/signal.ts';
 import {
   MAX_IMPORT_MS,
   remainingGraceMs,
@@ -85,7 +86,6 @@ type TaskProcessOptions = Readonly<{
 }>;
 
 const WAIT_RETRY_MS = 200;
-const KILLED_EXIT_CODE = 137;
 /**
  * Maximum time for hosts to remove an unhealthy task from load balancing. Keeping it alive longer would not help its
  * clients.

@@ -4,6 +4,7 @@ import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
 import { type TaskProcess, TaskStatus } from '../../../shared/gen/containerd/tasks.ts';
 import type { Log } from '../../../shared/log.ts';
+import { KILLED_EXIT_CODE } from '../../../shared/model/container/signal.ts';
 import type { ContainerdClient } from '../../host/containerd/io/containerd.ts';
 import { processStartMs } from '../../host/process/io/processes.ts';
 import { Broadcast } from './broadcast.ts';
@@ -37,7 +38,6 @@ const OOM_RECHECK_MS = 500;
  * also after a cleanup. Any other status is evidence only if it follows at once.
  */
 const OOM_EXIT_MS = { killed: 30_000, other: 3_000 };
-const KILLED_EXIT_CODE = 137;
 const REFRESH_RETRY_MS = 2_000;
 const KILLED = 128 + 9;
 /** Exit codes that containerd reports for a task whose shim has died. */

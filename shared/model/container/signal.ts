@@ -12,6 +12,8 @@ const NUMBERS = new Map<string, number>([
   ...OTHER_NAMES,
 ]);
 export const SIGKILL = 9;
+/** The exit code of a process that SIGKILL has ended. */
+export const KILLED_EXIT_CODE = 128 + SIGKILL;
 export const SIGTERM = 15;
 const RTMIN = 34; // The C library's SIGRTMIN, which Docker also uses.
 const RTMAX = 64;
