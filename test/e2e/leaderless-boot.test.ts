@@ -94,7 +94,13 @@ test('a manager and a worker serve again after a reboot without a quorum', async
   t.is(await get(worker, site, login), '000', 'a route without its certificate');
   t.regex(await get(worker, 'http://site.test/page', login), /\b308$/);
   const readiness = (host: Host) => cluster.api(host, 'GET', '/readyz');
-  t.like(await readiness(manager), { status: 200 });
+  // The manager regards itself as isolated until the rebooted worker has answered its probes.
+  await serves(manager, 'http://plain.test/page', 'conf writable run run');
+  await until('the manager to be ready', async () => {
+    const { status, text } = await readiness(manager);
+    if (status !== 200) throw new Error(text);
+    return true;
+  });
   t.regex((await readiness(worker)).text, /routes of this node wait for a leader/);
   const status = await cluster.exec(worker, SHOAL, '--host', `unix://${worker.socket}`, 'status');
   t.is(status.code, 5);

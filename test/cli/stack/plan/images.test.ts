@@ -100,7 +100,9 @@ test.serial(
     t.is((await deploy('limited', { db })).code, 0);
     const created = specOf('limited_db');
     build = 'a';
-    const refused = await deploy('limited', { db });
+    t.is((await deploy('limited', { db })).code, 0);
+    t.deepEqual(specOf('limited_db'), created, 'the same image leaves the volume to its node');
+    const refused = await deploy('limited', { db: { image: 'postgres:17.2' } });
     t.is(refused.code, 1);
     t.regex(refused.stderr, /^Destructive: limited_db loses its data at \/data/m);
     t.deepEqual(specOf('limited_db'), created);
