@@ -1,4 +1,6 @@
 // The rules for restarts in place. They compare what the hosts start with the store's history and the disks.
+
+import { isPausedByFailure } from '../../../../manager/safety/working-version.ts';
 import type { ChangeBatch } from '../../../../manager/store/types.ts';
 import {
   MovePhase,
@@ -177,12 +179,22 @@ export class RestartRules implements Observer {
     if (task.desiredState === TaskState.REMOVE || this.#unstarted.has(task.id)) return false;
     if (this.#overruled.has(task.id)) return false;
     if (task.specVersion < (this.#versions.get(service.id) ?? 0)) return false;
+    if (this.#isReverted(task, service)) return false;
     const code = stopReasonOf(task)?.code;
     // Moves, transfers and the rebalancer name their reason.
     if (code !== undefined && code !== 'keeps-failing' && code !== 'node-rebooting') return false;
     const isLeaving =
       code !== undefined || !isUp(node) || isRebooting(node) || this.#rebooted.has(task.id);
     return !isLeaving || this.#isTied(task, service, node);
+  }
+
+  /** Reports whether the working version has taken the slot of a task whose update has failed. */
+  #isReverted({ slot, specVersion }: Task, service: Service): boolean {
+    const working = service.workingVersion?.specVersion ?? specVersion;
+    if (working >= specVersion || !isPausedByFailure(service)) return false;
+    return [...this.#world.store.tasksOfService(service.id)].some(
+      (other) => other.slot === slot && other.specVersion === working && isLive(other),
+    );
   }
 
   /** Reports whether the managers know that a task has data which only its node has. */
