@@ -5,7 +5,7 @@ import { type Task, TaskState, type TaskStatus } from '../../../shared/gen/shoal
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isPreStart } from '../../../shared/model/service/pre-start.ts';
 import { isTerminal, isWanted } from '../../../shared/model/service/task-state.ts';
-import { other, type Reason } from '../../../shared/reasons/codes.ts';
+import type { Reason } from '../../../shared/reasons/codes.ts';
 import { errorReason } from '../../../shared/reasons/error.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
 import { survivesReboot } from '../../containers/runtime/record.ts';
@@ -14,6 +14,7 @@ import { Drain } from './drain.ts';
 import { NextImageDownload } from './next-image.ts';
 import type { StoppingTask } from './predecessors.ts';
 import type { RunEnd } from './restart-decision.ts';
+import { exitOfRun, finalExit } from './run-exit.ts';
 import {
   canRestartAfter,
   type Report,
@@ -286,6 +287,7 @@ export class TaskRunner {
     const runs = this.#runs;
     const cause = this.#causeOf(last, event);
     const isWanted = !this.#stop.signal.aborted && !isTerminal(this.#task.status?.state ?? 0);
+    const exit = exitOfRun(last, cause, this.#process?.hasLostNetwork === true);
     const adopted = this.#existing;
     const canBeDamaged =
       adopted !== undefined &&
@@ -294,21 +296,13 @@ export class TaskRunner {
       !adopted.state.isHostShutdown;
     if (isWanted && canBeDamaged && runs.allowsRestart(cause)) {
       this.#report({ ...last, state: TaskState.FAILED, error: NOT_ON_DISK });
-    } else if (isWanted && runs.endRun(this.#statusOf(this.#exitOf(last, cause)), cause)) {
+    } else if (isWanted && runs.endRun(this.#statusOf(exit), cause)) {
       this.#state = { phase: 'restarting' };
       this.#existing = undefined;
       this.#process = undefined;
       this.#isRestart = false;
       this.#restartRequest = new AbortController();
     } else this.#report(this.#task.restartsInPlace ? finalExit(last, cause) : last);
-  }
-
-  /** The loss of a shared network is no failure of the task, but the history names it. */
-  #exitOf(last: Report, cause: RunEnd['cause']): Report {
-    const exit = exitOfRun(last, cause);
-    const { error } = last;
-    const hasLostNetwork = this.#process?.hasLostNetwork && error?.code === 'unhealthy';
-    return hasLostNetwork ? { ...exit, error: other(error.output) } : exit;
   }
 
   #causeOf(last: Report, event: RunnerEvent): RunEnd['cause'] {
@@ -638,21 +632,6 @@ export class TaskRunner {
         state === TaskState.RUNNING && { closedTargets: finding.closed }),
     };
   }
-}
-
-/** A power loss is no failure of a task that starts again. Neither is a requested stop, which can interrupt a health check. */
-function exitOfRun(last: Report, cause: RunEnd['cause']): Report {
-  const { error: _, ...exit } = last;
-  const stopped = { ...exit, state: TaskState.SHUTDOWN };
-  if (cause === 'host') return { ...stopped, message: { code: 'host-shutdown' } };
-  const isRequested = cause === 'request' && last.state === TaskState.FAILED;
-  return isRequested ? { ...stopped, message: 'restarted' } : last;
-}
-
-/** Names the power loss that has ended a task, because its exit code suggests a kill. */
-function finalExit(last: Report, cause: RunEnd['cause']): Report {
-  if (cause !== 'host' || last.error?.code !== 'exited') return last;
-  return { ...last, error: { ...last.error, error: 'its host went down' } };
 }
 
 function failedResult(error: unknown): Result {
