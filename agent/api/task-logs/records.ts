@@ -16,9 +16,12 @@ export function entryBytes({ Text }: TaskLogEntryJson): number {
 
 /**
  * Returns the rules for merging task logs for one client. The lines of a node are not written in the order of their
- * times, so a follower resumes a little earlier than its last line, and the lines that it already has are skipped.
+ * times, so a follower resumes a little earlier than its last line, and the lines that it already has are skipped. `shown`
+ * returns an entry as the client is allowed to see it.
  */
-export function taskLogKind(): LogKind<TaskLogQuery, TaskLogRecord, TaskLogEntryJson> {
+export function taskLogKind(
+  shown: (entry: TaskLogEntryJson) => TaskLogEntryJson | undefined = (entry) => entry,
+): LogKind<TaskLogQuery, TaskLogRecord, TaskLogEntryJson> {
   const seenByNode = new Map<string, SeenLines>();
   return {
     subject: 'the logs',
@@ -31,7 +34,8 @@ export function taskLogKind(): LogKind<TaskLogQuery, TaskLogRecord, TaskLogEntry
         if ('Progress' in record) return { readUntil: record.Time };
         if ('Gap' in record)
           return { warning: { Warning: `node ${name}: ${record.Gap}`, Incomplete: true } };
-        return seen.isNew(record) ? { entry: { ...record, Node: name } } : {};
+        const entry = seen.isNew(record) ? shown({ ...record, Node: name }) : undefined;
+        return entry ? { entry } : {};
       };
     },
     scopeFilter({ access }) {

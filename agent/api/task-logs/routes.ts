@@ -10,6 +10,7 @@ import {
   mergedLogReply,
 } from '../log-search/merged-route.ts';
 import { type NodeEndpoint, type NodeLog, nodeLogRoutes } from '../log-search/node-route.ts';
+import { entryMask, OMITTED_LINES } from './masking.ts';
 import { type Grep, parseTaskLogQuery, type TaskLogQuery, taskLogQueryJson } from './query.ts';
 import { type TaskLogRecord, taskLogKind } from './records.ts';
 
@@ -40,23 +41,33 @@ export function nodeTaskLogRoutes(logs: NodeTaskLogs): Route[] {
 
 async function logs(deps: Deps, call: Call): Promise<Reply> {
   const query = parseTaskLogQuery(call.query, deps.clock.now());
+  const isFiltered = query.grep !== undefined;
+  let shown = entryMask([], isFiltered);
   return mergedLogReply(deps, call, {
-    kind: taskLogKind(),
+    kind: taskLogKind((entry) => shown(entry)),
     endpoint: query.grep?.exclude === undefined ? ENDPOINT : EXCLUDING_ENDPOINT,
     local: deps.taskLogs,
     query,
     nodes: call.query.getAll('node'),
     // Any node can have the log of a task that the managers no longer list.
     isRequired: () => true,
-    scopeOf: ({ isUnscoped, serviceIds, hiddenServiceIds, scope }) => ({
-      access: isUnscoped
-        ? undefined
-        : { readable: serviceIds, hidden: hiddenServiceIds, limits: scope },
-    }),
-    async check() {
+    scopeOf({ isUnscoped, serviceIds, hiddenServiceIds, scope, masked }) {
+      shown = entryMask(masked, isFiltered);
+      const limits = { readable: serviceIds, hidden: hiddenServiceIds, limits: scope };
+      return {
+        access: isUnscoped ? undefined : limits,
+        // An omitted line must not count towards the tail of a node.
+        ...(isFiltered && masked.length > 0 && query.tail !== 0 && { tail: undefined }),
+      };
+    },
+    async check({ masked }) {
       if (query.grep !== undefined) await checkPatterns(deps, call, query.grep);
       const checkOwners = query.services.length > 0 ? checkServices : checkStack;
-      return [...(await checkOwners(deps, call, query)), ...(await checkTasks(deps, call, query))];
+      return [
+        ...(await checkOwners(deps, call, query)),
+        ...(await checkTasks(deps, call, query)),
+        ...(isFiltered && masked.length > 0 ? [{ Warning: OMITTED_LINES }] : []),
+      ];
     },
     hasHeartbeats: true,
   });

@@ -1,5 +1,5 @@
 import type { LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
-import { compressLines } from '../../containers/runtime/streams/io/log-compression.ts';
+import { compressLines } from '../../../shared/io/log-compression.ts';
 import { LogCursor } from '../../containers/runtime/streams/log-cursor.ts';
 
 type LogOrigin = Pick<LogMessage, 'nodeId' | 'serviceId' | 'taskId'>;

@@ -2,7 +2,6 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/errors.ts';
-import { type Mask, maskOf } from '../../../shared/git/mask.ts';
 import type { DeployJob, DeployResult, Outcome } from '../../../shared/git/protocol.ts';
 import { shortCommit } from '../../../shared/git/text.ts';
 import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
@@ -15,6 +14,7 @@ import {
   noteOf,
 } from '../../../shared/project/steps/release-limits.ts';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
+import { type Mask, maskOf } from '../../../shared/text/mask.ts';
 import { FULL_LOG } from '../../build/io/build-log.ts';
 import type { ServiceBuilder } from '../../build/io/service-builder.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';

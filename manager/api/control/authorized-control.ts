@@ -64,6 +64,7 @@ import { checkPermission, nameless, subjectOf } from './permissions/method-permi
 import type { NodeListeners } from './permissions/rules.ts';
 import { authorizeTransfer } from './permissions/transfers.ts';
 import { concealed, concealedCluster, concealedTask } from './reads/conceal.ts';
+import { concealedMessages } from './reads/conceal-values.ts';
 import type { VisibilityFilter } from './reads/list.ts';
 import { claimsPorts } from './services/services.ts';
 import { dropsRecord } from './volumes/volumes.ts';
@@ -112,12 +113,12 @@ export class AuthorizedControl {
     const found = await this.#deps.control.get(request, signal);
     if (found.object === undefined) return found;
     this.#check('read', found.object);
-    return { ...found, object: concealed(this.#caller, found.object) };
+    return { ...found, object: concealed(this.#deps.store, this.#caller, found.object) };
   }
 
   /** Omits objects that the caller is not allowed to read. */
   listChunks(request: ListRequest, signal?: AbortSignal): Promise<Iterable<Buffer>> {
-    const conceal = (object: StoreObject) => concealed(this.#caller, object);
+    const conceal = (object: StoreObject) => concealed(this.#deps.store, this.#caller, object);
     return this.#deps.control.listChunks(request, signal, this.#canRead(), conceal);
   }
 
@@ -127,7 +128,10 @@ export class AuthorizedControl {
 
   async taskPage(request: GetTaskPageRequest, signal?: AbortSignal): Promise<GetTaskPageResponse> {
     const page = await this.#deps.control.taskPage(request, signal, this.#canRead());
-    return { ...page, tasks: page.tasks.map((task) => concealedTask(this.#caller, task)) };
+    return {
+      ...page,
+      tasks: page.tasks.map((task) => concealedTask(this.#deps.store, this.#caller, task)),
+    };
   }
 
   watch(request: WatchRequest, signal: AbortSignal): AsyncIterable<WatchChunk> {
@@ -139,8 +143,8 @@ export class AuthorizedControl {
     for await (const chunk of chunks) {
       const events = chunk.events.map((event) => ({
         ...event,
-        object: event.object && concealed(this.#caller, event.object),
-        previous: event.previous && concealed(this.#caller, event.previous),
+        object: event.object && concealed(this.#deps.store, this.#caller, event.object),
+        previous: event.previous && concealed(this.#deps.store, this.#caller, event.previous),
       }));
       yield { ...chunk, events };
     }
@@ -323,7 +327,7 @@ export class AuthorizedControl {
       const node = store.get('node', nodeId);
       return node !== undefined && isVisible(toStoreObject('node', node));
     });
-    return { ...explained, nodes };
+    return concealedMessages(store, this.#caller, { ...explained, nodes });
   }
 
   /**

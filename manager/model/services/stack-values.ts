@@ -15,25 +15,25 @@ type View = Pick<ReadView, 'byName'>;
 
 const secretNameOf = (stack: string) => `${stack}_shoal.values`;
 
-function secretOf(view: View, stack: string): Secret | undefined {
+export function valuesSecretOf(view: View, stack: string): Secret | undefined {
   const secret = view.byName('secret', secretNameOf(stack));
   return secret?.spec?.labels[STACK_VALUES_LABEL] === stack ? secret : undefined;
 }
 
 /** Returns undefined if the stack has no values. */
 export function valuesOf(view: View, stack: string): StackValues | undefined {
-  const data = secretOf(view, stack)?.spec?.data;
+  const data = valuesSecretOf(view, stack)?.spec?.data;
   return data && StackValues.decode(data);
 }
 
 /** Returns the UTF-8 copies of the stack's files that were stored in another encoding, by name. */
 export function utf8FilesOf(view: View, stack: string): Record<string, Buffer> {
-  return secretOf(view, stack)?.utf8Copy?.files ?? {};
+  return valuesSecretOf(view, stack)?.utf8Copy?.files ?? {};
 }
 
 /** Returns a number that changes with the values of a stack, or 0 if it has none. */
 export function valuesRevision(view: View, stack: string): number {
-  return secretOf(view, stack)?.meta?.version ?? 0;
+  return valuesSecretOf(view, stack)?.meta?.version ?? 0;
 }
 
 export function valueNames({ variables, files, logins }: StackValues): string[] {
@@ -41,7 +41,7 @@ export function valueNames({ variables, files, logins }: StackValues): string[] 
 }
 
 export function valuesRemoval(view: View, stack: string): StoreAction[] {
-  const secret = secretOf(view, stack);
+  const secret = valuesSecretOf(view, stack);
   return secret ? [removeAction('secret', secret.id, secret.meta?.version)] : [];
 }
 
@@ -52,13 +52,13 @@ export function valuesActions(
   values: StackValues,
   id = '',
 ): StoreAction[] {
-  if (valueNames(values).length === 0) return valuesRemoval(view, stack);
+  if (valueNames(values).length + values.former.length === 0) return valuesRemoval(view, stack);
   const data = Buffer.from(StackValues.encode(values).finish());
   if (data.length >= MAX_DATA_BYTES.secret)
     throw invalid(
       `the values of stack ${stack} would exceed ${MAX_DATA_BYTES.secret >> 10} KiB: create a large file as a secret or config, and declare it as external`,
     );
-  const [name, stored] = [secretNameOf(stack), secretOf(view, stack)];
+  const [name, stored] = [secretNameOf(stack), valuesSecretOf(view, stack)];
   if (stored === undefined && view.byName('secret', name) !== undefined)
     throw precondition(`the values of stack ${stack} need the name of secret ${name}: remove it`);
   const labels = { [STACK_VALUES_LABEL]: stack };

@@ -2,23 +2,24 @@ import { Limiter } from '../../../shared/async/limiter.ts';
 import { sleepOrAbort } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import type { GitSource, Node } from '../../../shared/gen/shoal/v1/objects.ts';
-import { type Mask, maskOf } from '../../../shared/git/mask.ts';
 import { newId } from '../../../shared/ids.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { isDown } from '../../../shared/model/node/down.ts';
+import { maskOf } from '../../../shared/text/mask.ts';
 import type { NodeGet } from '../../../shared/volumes/node-report.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { sourceActions, unfollowActions } from '../../model/services/git-sources.ts';
 import { stateOf } from '../../model/services/releases.ts';
-import { utf8FilesOf, valuesOf, valuesRevision } from '../../model/services/stack-values.ts';
+import { valuesRevision } from '../../model/services/stack-values.ts';
+import { valueMasksOf } from '../../model/services/value-masks.ts';
 import { isDrill } from '../../model/volumes/drill.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import { historyOf, servicesOf } from '../releases/history.ts';
 import { deployOn, pollOn } from './node-calls.ts';
 import { obstacleOf, releaseProgress } from './observe.ts';
-import { appendLog, secretsIn, storedOutcome } from './output.ts';
+import { appendLog, storedOutcome } from './output.ts';
 import { type Facts, type Poll, type Run, step } from './step.ts';
 
 export type GitDeps = LeaderDeps &
@@ -195,18 +196,15 @@ class GitLoop {
     let run: Run = { attempt: source.commit?.attempt ?? '', subject: '', log: follower.log };
     follower.run = run;
     const secrets = new Set([source.credential?.token ?? '']);
-    let [revision, mask]: [number, Mask] = [-1, (text) => text];
+    let mask = maskOf([...secrets]);
     this.#track(async () => {
       const signal = AbortSignal.any([this.#signal, stop.signal]);
       for await (const event of deployOn(getFromNode, node, source, signal)) {
         if (signal.aborted) return;
         // The attempt can generate values, and it still has those that a user replaces.
-        if (revision !== valuesRevision(store, source.id)) {
-          revision = valuesRevision(store, source.id);
-          const names = [source.id, ...servicesOf(store, source.id).keys()];
-          const copies = utf8FilesOf(store, source.id);
-          for (const secret of secretsIn(valuesOf(store, source.id), names, copies))
-            secrets.add(secret);
+        const { secrets: stored = [] } = valueMasksOf(store, source.id) ?? {};
+        if (!stored.every((secret) => secrets.has(secret))) {
+          for (const secret of stored) secrets.add(secret);
           mask = maskOf([...secrets]);
         }
         const { lines, subject = run.subject, outcome, images = run.images } = event;

@@ -8,10 +8,11 @@ import type {
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { declaredSpec, isEquivalent, specOf } from '../../model/services/release-specs.ts';
 import { isRunning, stateOf } from '../../model/services/releases.ts';
-import { labelFilterKey } from '../../store/indexes.ts';
-import type { ReadView, Tables } from '../../store/types.ts';
+import { objectsOf } from '../../model/services/stack-objects.ts';
+import type { ReadView } from '../../store/types.ts';
 
 export { declaredSpec, isEquivalent, specOf } from '../../model/services/release-specs.ts';
+export { objectsOf };
 
 /** Returns the stored releases of a stack, newest first. */
 export function storedReleases(view: ReadView, stack: string): Release[] {
@@ -47,18 +48,6 @@ function hasNetwork(view: ReadView, release: Release): boolean {
 }
 
 const isRemoved = ({ action, applied }: ReleaseService) => action === 'remove' && applied > 0;
-
-/** Returns the objects that have a stack's label, sorted by name. */
-export function objectsOf<K extends 'service' | 'secret' | 'config' | 'network'>(
-  view: ReadView,
-  table: K,
-  stack: string,
-): Tables[K][] {
-  return view
-    .byKey(table, 'label', labelFilterKey(`${STACK_LABEL}=${stack}`))
-    .filter(({ spec }) => spec?.labels[STACK_LABEL] === stack)
-    .sort((a, b) => ((a.spec?.name ?? '') < (b.spec?.name ?? '') ? -1 : 1));
-}
 
 /** Returns the services of a stack by name. */
 export function servicesOf(view: ReadView, stack: string): Map<string, Service> {

@@ -125,7 +125,7 @@ export function factsFor(
     rotatedSecrets: [...rotatedAmong(view, entries)],
     earlierSpecs: earlier
       .filter(({ spec }) => updated.has(spec?.name ?? ''))
-      .map((one) => ({ ...one, spec: concealedSpec(caller, redactServiceSpec(one.spec)) })),
+      .map((one) => ({ ...one, spec: concealedSpec(view, caller, redactServiceSpec(one.spec)) })),
     envFiles: undefined,
     formerVolumes: [],
     deniedSources: deniedAmong(view, caller, entries),

@@ -5,6 +5,7 @@ import type { ReleaseStatus } from '../../../shared/gen/shoal/v1/releases.ts';
 import { isOpen } from '../../../shared/project/wait/service-state.ts';
 import { subjectOf } from '../../api/control/permissions/method-permissions.ts';
 import { concealedSpec } from '../../api/control/reads/conceal.ts';
+import { maskedMessages, masksFor } from '../../api/control/reads/conceal-values.ts';
 import { redactServiceSpec } from '../../api/control/reads/redact.ts';
 import { revertedRelease, rolledBackServices } from '../../model/services/release-specs.ts';
 import { declaredNeeds, isRunning, stateOf } from '../../model/services/releases.ts';
@@ -55,7 +56,7 @@ export function statusOf(
         .filter(({ name, running }) => changed.has(name) && running.length > 0)
         .map((state) => ({ ...state, text: `${state.text} and being monitored` }));
   const specs = (withSpecs ? services : []).flatMap(({ name, specId }) => {
-    const spec = concealedSpec(caller, redactServiceSpec(specOf(view, specId)));
+    const spec = concealedSpec(view, caller, redactServiceSpec(specOf(view, specId)));
     return spec ? [[name, spec] as const] : [];
   });
   const isOwnMessage =
@@ -65,7 +66,9 @@ export function statusOf(
     visible.has(release.failedService);
   const showsSource = withSource === true && canReadSource(view, caller, release);
   const rolledBack = isNewest ? rolledBackServices(view, release) : [];
-  return {
+  const { log: mask } = masksFor(view, caller, release.stack) ?? {};
+  const { failedLog } = release;
+  const status: ReleaseStatus = {
     source: showsSource ? sourceOf(view, release) : undefined,
     isSourceWithheld: withSource === true && !showsSource && release.sourceId !== '',
     release: {
@@ -77,7 +80,7 @@ export function statusOf(
       respondingAddresses: [],
       verdict: isRunning(release) ? undefined : visibleVerdict(release, visible),
       omission: undefined,
-      failedLog: isComplete ? release.failedLog : undefined,
+      failedLog: isComplete ? failedLog && (mask?.(failedLog) ?? failedLog) : undefined,
       author: ReleaseAuthor.fromPartial({ name: release.author?.name ?? '' }),
       needs: withSource && isComplete ? declaredNeeds(view, release) : [],
       warnings: release.warnings.filter(
@@ -102,6 +105,11 @@ export function statusOf(
     waiting: (copying.length > 0 ? copying : waiting)
       .filter(({ name }) => visible.has(name))
       .map(({ name, text, notice = '', noticeKind = '' }) => ({ name, text, notice, noticeKind })),
+  };
+  if (mask === undefined) return status;
+  return {
+    ...status,
+    ...maskedMessages({ release: status.release, waiting: status.waiting }, mask),
   };
 }
 

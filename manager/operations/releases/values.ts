@@ -18,6 +18,7 @@ import { writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
 import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { invalid } from '../../model/errors.ts';
+import { formerValues } from '../../model/services/former-values.ts';
 import {
   utf8FilesOf,
   valueNames,
@@ -43,21 +44,27 @@ function denialOf(caller: Caller, stack: string): string | undefined {
   return `${caller.role} ${JSON.stringify(caller.name)} is not allowed to read or change the stored values of stack ${stack}: this requires the operator role, and a scope that includes the prefix ${stack}_`;
 }
 
+/** Returns undefined if the stack has no values, or only former ones. */
+function presentValues(view: ReadView, stack: string): StackValues | undefined {
+  const values = valuesOf(view, stack);
+  return values && valueNames(values).length > 0 ? values : undefined;
+}
+
 /** A stack without values needs no permission, because every deployment and `stack diff` makes this call. */
 export function readValues(view: ReadView, caller: Caller, stack: string): StackValuesResponse {
-  const [values, denial] = [valuesOf(view, stack), denialOf(caller, stack)];
+  const [values, denial] = [presentValues(view, stack), denialOf(caller, stack)];
   if (values && denial) throw new ShoalError('permission-denied', denial);
   return {
-    values,
+    values: values && { ...values, former: [] },
     utf8Copy: { data: Buffer.alloc(0), files: utf8FilesOf(view, stack) },
-    revision: valuesRevision(view, stack),
+    revision: values ? valuesRevision(view, stack) : 0,
     obstacle: denial ?? '',
   };
 }
 
 /** Applies a change to the current values, so that concurrent changes of other names stay. Call it under the control API's lock. */
 export async function updateValues(
-  { store, writer, random }: ControlDeps,
+  { store, writer, random, clock }: ControlDeps,
   caller: Caller,
   { stack, set = StackValues.create(), unset, ifAbsent }: UpdateStackValuesRequest,
 ): Promise<void> {
@@ -80,8 +87,11 @@ export async function updateValues(
       `stack ${stack} has got another value for ${taken.join(', ')} in the meantime`,
     );
   const after = merged(before, set, unset);
-  if (!sameValue(before, after))
-    await writer.write(valuesActions(store, stack, after, newId(random)));
+  if (sameValue(before, after)) return;
+  // The specs of the services still have the removed values, which must stay masked.
+  const isUsed = valueNames(after).length + objectsOf(store, 'service', stack).length > 0;
+  const former = isUsed ? formerValues(before, after, clock.now()) : [];
+  await writer.write(valuesActions(store, stack, { ...after, former }, newId(random)));
 }
 
 function merged(before: StackValues, set: StackValues, unset: readonly string[]): StackValues {
@@ -92,12 +102,12 @@ function merged(before: StackValues, set: StackValues, unset: readonly string[])
   const variables = part(before.variables, set.variables);
   const generated = [...new Set([...before.generated, ...set.generated])];
   return {
+    ...before,
     variables,
     files: part(before.files, set.files),
     logins: part(before.logins, set.logins),
     generated: generated.filter((name) => Object.hasOwn(variables, name)),
     imported: [...new Set([...before.imported, ...set.imported])],
-    outsideData: before.outsideData,
   };
 }
 
@@ -113,7 +123,7 @@ export function valuesFate(
   reports: readonly NodeReport[],
   deletesVolumes = true,
 ): ValuesFate | undefined {
-  const values = valuesOf(view, stack);
+  const values = presentValues(view, stack);
   if (values === undefined || !can(caller, 'change', subjectOf(stack))) return undefined;
   const kept = volumes.find(({ keptBecause }) => keptBecause !== undefined || !deletesVolumes);
   const data = kept ? `volume ${kept.name}` : outsideDataOf(view, stack) || values.outsideData;
@@ -135,9 +145,10 @@ export function valuesAfterRemoval(
   stack: string,
   fate?: ValuesFate,
 ): StoreAction[] {
-  if (fate !== undefined && fate.keptBecause === undefined) return valuesRemoval(view, stack);
-  const values = valuesOf(view, stack);
-  const outsideData = values && outsideDataOf(view, stack);
+  const values = presentValues(view, stack);
+  if (values === undefined || (fate !== undefined && fate.keptBecause === undefined))
+    return valuesRemoval(view, stack);
+  const outsideData = outsideDataOf(view, stack);
   return outsideData && values.outsideData === ''
     ? valuesActions(view, stack, { ...values, outsideData })
     : [];

@@ -65,7 +65,11 @@ function formatOf(name: string, { value, place }: Node): Format {
 }
 
 export function drawValue({ kind, size }: Format, random: Pick<Random, 'bytes'>): string {
-  if (kind === 'base64') return btoa(String.fromCharCode(...random.bytes(size)));
+  if (kind === 'base64') {
+    // `/` ends the password in a URL, and `+` is a space in its query. Any other character keeps the text valid base64.
+    const text = btoa(String.fromCharCode(...random.bytes(size)));
+    return text.replace(/[+/]/g, () => drawValue({ kind: 'password', size: 1 }, random));
+  }
   if (kind === 'hex')
     return Array.from(random.bytes(size), (byte) => byte.toString(16).padStart(2, '0')).join('');
   let password = '';

@@ -173,6 +173,25 @@ test('a scope applies to the current labels of a service, or to the recorded one
   t.is(await readAs(['nothing_'], []), '');
 });
 
+test('a viewer finds no stored value in the logs, and cannot search for one', async (t) => {
+  const { host, own, far, engine } = await twoNodes(t);
+  await engine.post('/stacks/shop/values', { Variables: { DB_PASSWORD: 'hunter22' } });
+  for (const [index, node] of [own, far].entries()) {
+    const log = node.add(`leak${index}`, 'shop_gone');
+    log.write(`${index} has no password`, { atMs: START_MS + index });
+    log.write(`${index} has the password hunter22`, { atMs: START_MS + 10 + index });
+  }
+  const read = async (query: string) => {
+    const { body } = await http(host.socketPath, 'GET', `/logs?task=leak&${query}`);
+    return `${body}`.match(/(?<="Text":")[^"]*/g) ?? [];
+  };
+  t.deepEqual(await read('tail=1'), ['1 has the password hunter22']);
+  host.accessLogReader = { ...SOCKET_CALLER, role: 'viewer' };
+  t.deepEqual(await read('tail=2'), ['0 has the password ***', '1 has the password ***']);
+  t.deepEqual(await read('grep=hunt'), []);
+  t.deepEqual(await read('grep=password&tail=1'), ['1 has no password']);
+});
+
 test('selectLogs() prefers exact names, unless the flags select a stack', async (t) => {
   const { engine, create } = await twoNodes(t);
   await create('web', {});

@@ -5,7 +5,7 @@ import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 
-const changeBody = exact<Omit<StackValues, 'outsideData'> & { unset: string[]; ifAbsent: boolean }>(
+const changeBody = exact<Omit<StackValues, 'outsideData' | 'former'> & { unset: string[]; ifAbsent: boolean }>(
   {
     variables: ['Variables', textMap],
     files: ['Files', mapOf(base64)],
@@ -31,7 +31,7 @@ export function stackValueRoutes({ access }: Pick<EngineDeps, 'access'>): Route[
       'POST /stacks/{name}/values',
       async (call) => {
         const { unset, ifAbsent, ...given } = changeBody.decode(await call.json(), '');
-        const set = { ...given, outsideData: '' };
+        const set = StackValues.fromPartial(given);
         const request = { stack: call.params.name ?? '', set, unset, ifAbsent };
         const control = access.control(call.caller);
         const { revision } = await control.updateStackValues(request, call.signal);

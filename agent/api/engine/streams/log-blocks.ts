@@ -1,5 +1,5 @@
 import type { LogBlock, LogMessage } from '../../../../shared/gen/shoal/v1/logs.ts';
-import { decompressLines } from '../../../containers/runtime/streams/io/log-compression.ts';
+import { decompressLines } from '../../../../shared/io/log-compression.ts';
 import { LogCursor } from '../../../containers/runtime/streams/log-cursor.ts';
 
 /**

@@ -4,10 +4,12 @@ import type { FindAccessLogsResponse } from '../../../../shared/gen/shoal/v1/rou
 import { ingressSettingsOf } from '../../../../shared/model/http/ingress-settings.ts';
 import { serverOf } from '../../../model/nodes/node-server.ts';
 import { proxyNodeFilter } from '../../../model/routes/routes.ts';
+import { objectsOf } from '../../../model/services/stack-objects.ts';
 import { INTERNAL_ROUTE } from '../../../store/route-keys.ts';
 import { toStoreObject } from '../../../store/tables.ts';
 import type { ReadView } from '../../../store/types.ts';
 import { subjectOf } from '../permissions/method-permissions.ts';
+import { secretsByStack } from '../reads/conceal-values.ts';
 
 /** Returns the nodes that can have logs, and the services whose requests and task logs the caller is allowed to read. */
 export function accessLogSources(view: ReadView, caller: Caller): FindAccessLogsResponse {
@@ -32,5 +34,9 @@ export function accessLogSources(view: ReadView, caller: Caller): FindAccessLogs
       prefixes: [...prefixes],
       labels: [...labels],
     })),
+    masked: [...secretsByStack(view, caller)].flatMap(([stack, secrets]) => {
+      const serviceIds = objectsOf(view, 'service', stack).map(({ id }) => id);
+      return secrets.length > 0 ? { stack, serviceIds, secrets: [...secrets] } : [];
+    }),
   };
 }

@@ -1,4 +1,4 @@
-// Masks the credentials in driver options. Unlike `redact.ts`, the result depends on the caller, because a client that
+// Masks the credentials in driver options, and stored values. Unlike `redact.ts`, the result depends on the caller, because a client that
 // updates an object sends back the spec that it has read.
 
 import type { Caller } from '../../../../shared/access/caller.ts';
@@ -13,13 +13,16 @@ import type {
   TaskSpec,
   Volume,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
 import { MASK, maskedOptions } from '../../../../shared/model/volume/option-credentials.ts';
+import type { ReadView } from '../../../store/types.ts';
+import { maskedConfig, maskedService, maskedSpec, maskedTask, masksFor } from './conceal-values.ts';
 
 type Options = Record<string, string>;
 
 /** Returns an object as a caller is allowed to see it. Returns the same object if it has nothing to mask. */
-export function concealed(caller: Caller, object: StoreObject): StoreObject {
+export function concealed(view: ReadView, caller: Caller, object: StoreObject): StoreObject {
   const { kind } = object;
   if (kind === undefined || caller.role === 'admin') return object;
   const withValue = (value: object) =>
@@ -28,9 +31,13 @@ export function concealed(caller: Caller, object: StoreObject): StoreObject {
     case 'cluster':
       return withValue(concealedCluster(kind.value));
     case 'task':
-      return withValue(concealedTask(caller, kind.value));
+      return withValue(concealedTask(view, caller, kind.value));
     case 'service':
-      return withValue(concealedService(caller, kind.value));
+      return withValue(concealedService(view, caller, kind.value));
+    case 'config': {
+      const masks = masksFor(view, caller, kind.value.spec?.labels[STACK_LABEL]);
+      return masks ? withValue(maskedConfig(kind.value, masks)) : object;
+    }
     case 'volume':
       return caller.role === 'viewer' ? withValue(concealedVolume(kind.value)) : object;
     default:
@@ -45,31 +52,37 @@ export function concealedCluster(cluster: Cluster): Cluster {
 }
 
 /** A task's log options can be those of the cluster, which operators cannot read either. */
-export function concealedTask(caller: Caller, task: Task): Task {
+export function concealedTask(view: ReadView, caller: Caller, task: Task): Task {
   if (caller.role === 'admin') return task;
   const spec = withoutLogCredentials(
     caller.role === 'viewer' ? withoutMountCredentials(task.spec) : task.spec,
   );
-  return spec === task.spec ? task : { ...task, spec };
+  const shown = spec === task.spec ? task : { ...task, spec };
+  const masks = masksFor(view, caller, task.serviceLabels[STACK_LABEL]);
+  return masks ? maskedTask(shown, masks) : shown;
 }
 
 export function concealedSpec<Spec extends ServiceSpec | undefined>(
+  view: ReadView,
   caller: Caller,
   spec: Spec,
 ): Spec {
   if (spec === undefined || caller.role !== 'viewer') return spec;
   const task = withoutLogCredentials(withoutMountCredentials(spec.task));
-  return task === spec.task ? spec : { ...spec, task };
+  const shown = task === spec.task ? spec : { ...spec, task };
+  const masks = masksFor(view, caller, spec.labels[STACK_LABEL]);
+  return masks ? { ...shown, ...maskedSpec(shown, masks) } : shown;
 }
 
-function concealedService(caller: Caller, service: Service): Service {
+function concealedService(view: ReadView, caller: Caller, service: Service): Service {
   if (caller.role !== 'viewer') return service;
   const { workingVersion: known } = service;
+  const masks = masksFor(view, caller, service.spec?.labels[STACK_LABEL]);
   return {
-    ...service,
-    spec: concealedSpec(caller, service.spec),
-    previousSpec: concealedSpec(caller, service.previousSpec),
-    workingVersion: known && { ...known, spec: concealedSpec(caller, known.spec) },
+    ...(masks ? maskedService(service, masks) : service),
+    spec: concealedSpec(view, caller, service.spec),
+    previousSpec: concealedSpec(view, caller, service.previousSpec),
+    workingVersion: known && { ...known, spec: concealedSpec(view, caller, known.spec) },
   };
 }
 

@@ -1,4 +1,5 @@
 import { ControlService } from '../../../../shared/gen/shoal/v1/control.ts';
+import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { processMetrics } from '../../../../shared/metrics/io/process-metrics.ts';
 import { NO_PROXIES, type ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import {
@@ -19,12 +20,14 @@ import {
 } from '../../../api/control/nodes/node-accounts.ts';
 import { findUsageNodes } from '../../../api/control/nodes/usage-nodes.ts';
 import { readableService } from '../../../api/control/permissions/readable-service.ts';
+import { concealedMessages, masksFor } from '../../../api/control/reads/conceal-values.ts';
 import { autoscaleMetrics, managerMetrics } from '../../../api/control/reads/metrics.ts';
 import { readProblems } from '../../../api/control/reads/problems.ts';
 import { findTaskContainer } from '../../../api/control/reads/task-container.ts';
 import { serviceFailures } from '../../../api/control/services/service-failures.ts';
 import { findVolumeHost } from '../../../api/control/volumes/volume-host.ts';
 import type { LogBroker } from '../../../api/logs/broker.ts';
+import { maskedLogs } from '../../../api/logs/io/masked-logs.ts';
 import { toMessages } from '../../../api/logs/wire.ts';
 import type { Autoscaler } from '../../../autoscaler/autoscaler.ts';
 import { readDirectory } from '../../../integrations/certificates/io/directory.ts';
@@ -252,8 +255,8 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       }),
     ),
     listProblems: handleUnary(
-      methods.here(ControlService.listProblems.path, (_request, signal, caller) =>
-        readProblems(deps, caller.user, signal),
+      methods.here(ControlService.listProblems.path, async (_request, signal, caller) =>
+        concealedMessages(deps.store, caller.user, await readProblems(deps, caller.user, signal)),
       ),
     ),
     explainService: handleUnary(
@@ -265,7 +268,8 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
       methods.here(ControlService.getServiceFailures.path, async ({ service }, signal, caller) => {
         await deps.consensus.readBarrier(signal);
         const found = readableService(deps.store, caller.user, service);
-        return serviceFailures(deps.store, found, deps.clock.now());
+        const failures = serviceFailures(deps.store, found, deps.clock.now());
+        return concealedMessages(deps.store, caller.user, failures);
       }),
     ),
     findAccessLogs: handleUnary(
@@ -380,7 +384,13 @@ export function controlHandlers(methods: Methods, deps: ControlHandlerDeps) {
         const batches = controlFor(caller).logs(request, signal, (...args) =>
           logs.subscribe(...args),
         );
-        yield* toMessages(batches);
+        const maskOf = (id: string) =>
+          masksFor(
+            deps.store,
+            caller.user,
+            deps.store.get('service', id)?.spec?.labels[STACK_LABEL],
+          )?.log;
+        yield* toMessages(caller.user.role === 'viewer' ? maskedLogs(batches, maskOf) : batches);
       }),
     ),
     backup: handleServerStream(

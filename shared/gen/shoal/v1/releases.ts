@@ -323,6 +323,8 @@ export interface StackValues {
   imported: string[];
   /** Names an external volume or a host path that the stack had when it was removed. No deletion of the stack covers that data. */
   outsideData: string;
+  /** The replaced and removed values, oldest first. Requests cannot set them, and responses omit them. */
+  former: FormerValue[];
 }
 
 export interface StackValues_VariablesEntry {
@@ -338,6 +340,15 @@ export interface StackValues_FilesEntry {
 export interface StackValues_LoginsEntry {
   key: string;
   value: string;
+}
+
+export interface FormerValue {
+  /** The name of a variable or of a file. */
+  name: string;
+  value: Buffer;
+  isFile: boolean;
+  /** When the value was replaced or removed. */
+  untilMs: number;
 }
 
 export interface GetStackValuesRequest {
@@ -3063,7 +3074,7 @@ export const RemoveReleasesResponse: MessageFns<RemoveReleasesResponse> = {
 };
 
 function createBaseStackValues(): StackValues {
-  return { variables: {}, files: {}, logins: {}, generated: [], imported: [], outsideData: "" };
+  return { variables: {}, files: {}, logins: {}, generated: [], imported: [], outsideData: "", former: [] };
 }
 
 export const StackValues: MessageFns<StackValues> = {
@@ -3085,6 +3096,9 @@ export const StackValues: MessageFns<StackValues> = {
     }
     if (message.outsideData !== "") {
       writer.uint32(50).string(message.outsideData);
+    }
+    for (const v of message.former) {
+      FormerValue.encode(v!, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -3159,6 +3173,14 @@ export const StackValues: MessageFns<StackValues> = {
             message.outsideData = reader.string();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.former.push(FormerValue.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3206,6 +3228,7 @@ export const StackValues: MessageFns<StackValues> = {
     message.generated = object.generated?.map((e) => e) || [];
     message.imported = object.imported?.map((e) => e) || [];
     message.outsideData = object.outsideData ?? "";
+    message.former = object.former?.map((e) => FormerValue.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3407,6 +3430,97 @@ export const StackValues_LoginsEntry: MessageFns<StackValues_LoginsEntry> = {
     const message = createBaseStackValues_LoginsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseFormerValue(): FormerValue {
+  return { name: "", value: Buffer.alloc(0), isFile: false, untilMs: 0 };
+}
+
+export const FormerValue: MessageFns<FormerValue> = {
+  encode(message: FormerValue, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.isFile !== false) {
+      writer.uint32(24).bool(message.isFile);
+    }
+    if (message.untilMs !== 0) {
+      writer.uint32(32).int64(message.untilMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FormerValue {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFormerValue();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isFile = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.untilMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FormerValue>): FormerValue {
+    return FormerValue.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FormerValue>): FormerValue {
+    const message = createBaseFormerValue();
+    message.name = object.name ?? "";
+    message.value = object.value ?? Buffer.alloc(0);
+    message.isFile = object.isFile ?? false;
+    message.untilMs = object.untilMs ?? 0;
     return message;
   },
 };

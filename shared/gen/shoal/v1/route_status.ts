@@ -111,6 +111,14 @@ export interface FindAccessLogsResponse {
   /** The other existing services, and the caller's scope. They decide about the task logs of services that were removed. */
   hiddenServiceIds: string[];
   scope: AccessLimit[];
+  /** The stored values that the receiving daemon must mask in the task logs for this caller. */
+  masked: StackSecrets[];
+}
+
+export interface StackSecrets {
+  stack: string;
+  serviceIds: string[];
+  secrets: string[];
 }
 
 export interface AccessLogNode {
@@ -979,7 +987,7 @@ export const FindAccessLogsRequest: MessageFns<FindAccessLogsRequest> = {
 };
 
 function createBaseFindAccessLogsResponse(): FindAccessLogsResponse {
-  return { enabled: false, nodes: [], isUnscoped: false, serviceIds: [], hiddenServiceIds: [], scope: [] };
+  return { enabled: false, nodes: [], isUnscoped: false, serviceIds: [], hiddenServiceIds: [], scope: [], masked: [] };
 }
 
 export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
@@ -1001,6 +1009,9 @@ export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
     }
     for (const v of message.scope) {
       AccessLimit.encode(v!, writer.uint32(50).fork()).join();
+    }
+    for (const v of message.masked) {
+      StackSecrets.encode(v!, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -1066,6 +1077,14 @@ export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
             message.scope.push(AccessLimit.decode(reader, reader.uint32()));
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.masked.push(StackSecrets.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1089,6 +1108,86 @@ export const FindAccessLogsResponse: MessageFns<FindAccessLogsResponse> = {
     message.serviceIds = object.serviceIds?.map((e) => e) || [];
     message.hiddenServiceIds = object.hiddenServiceIds?.map((e) => e) || [];
     message.scope = object.scope?.map((e) => AccessLimit.fromPartial(e)) || [];
+    message.masked = object.masked?.map((e) => StackSecrets.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseStackSecrets(): StackSecrets {
+  return { stack: "", serviceIds: [], secrets: [] };
+}
+
+export const StackSecrets: MessageFns<StackSecrets> = {
+  encode(message: StackSecrets, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stack !== "") {
+      writer.uint32(10).string(message.stack);
+    }
+    for (const v of message.serviceIds) {
+      writer.uint32(18).string(v!);
+    }
+    for (const v of message.secrets) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StackSecrets {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStackSecrets();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.serviceIds.push(reader.string());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.secrets.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StackSecrets>): StackSecrets {
+    return StackSecrets.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StackSecrets>): StackSecrets {
+    const message = createBaseStackSecrets();
+    message.stack = object.stack ?? "";
+    message.serviceIds = object.serviceIds?.map((e) => e) || [];
+    message.secrets = object.secrets?.map((e) => e) || [];
     return message;
   },
 };

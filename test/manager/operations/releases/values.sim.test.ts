@@ -4,7 +4,10 @@ import { valuesOf } from '../../../../manager/model/services/stack-values.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
 import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
 import { BackupStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { UpdateStackValuesRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
+import {
+  ListReleasesRequest,
+  UpdateStackValuesRequest,
+} from '../../../../shared/gen/shoal/v1/releases.ts';
 import { STACK_LABEL } from '../../../../shared/labels/names.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
@@ -65,6 +68,31 @@ test('only an operator of the whole stack can read and change its values', async
     await set(`value ${index}`, caller);
     t.is((await get(caller)).values?.variables.KEY, `value ${index}`);
   }
+});
+
+test('a viewer reads no present or former value in the releases of a stack', async (t) => {
+  const { world, set } = await start();
+  await world.deploy([
+    spec('web', 'web', { task: { container: { env: ['URL=db://a:secret@db'] } } }),
+  ]);
+  const read = async (caller: Caller) => {
+    const request = ListReleasesRequest.fromPartial({ stack: STACK, withSpecs: true });
+    const { releases } = await world.client.callReleases((api) => api.list(request), caller);
+    return releases[0]?.specs.shop_web?.task?.container?.env.at(-1);
+  };
+  const viewer = { ...USER, role: 'viewer' } as const;
+  t.deepEqual(
+    [await read(USER), await read(viewer)],
+    ['URL=db://a:secret@db', 'URL=db://a:***@db'],
+  );
+  await set('changed');
+  t.is(await read(viewer), 'URL=db://a:***@db');
+  await world.client.callReleases((api) =>
+    api.updateValues(UpdateStackValuesRequest.fromPartial({ stack: STACK, unset: ['KEY'] })),
+  );
+  t.is(await read(viewer), 'URL=db://a:***@db');
+  const left = await world.client.callReleases((api) => api.getValues({ stack: STACK }));
+  t.like(left, { values: undefined, revision: 0 });
 });
 
 test('the deletion of all data includes the values', async (t) => {

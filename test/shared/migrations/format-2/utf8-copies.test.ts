@@ -10,10 +10,9 @@ import { secretData, textData } from '../../../../manager/model/secret-data.ts';
 import {
   utf8FilesOf,
   valuesActions,
-  valuesOf,
 } from '../../../../manager/model/services/stack-values.ts';
+import { valueMasksOf } from '../../../../manager/model/services/value-masks.ts';
 import { itemOf } from '../../../../manager/nodes/dispatcher/item-of.ts';
-import { secretsIn } from '../../../../manager/operations/git/output.ts';
 import { toStoreObject } from '../../../../manager/store/tables.ts';
 import { backupPassphrase } from '../../../../shared/backups/backup-target.ts';
 import { s3Keys } from '../../../../shared/backups/s3-keys.ts';
@@ -136,7 +135,7 @@ test('a stored env file keeps its copy until it is replaced, and its values are 
   await writer.write(valuesActions(store, 'shop', { ...values, variables: { A: '1' } }));
   const copies = utf8FilesOf(store, 'shop');
   t.deepEqual(copies, { 'a.env': Buffer.from('PASSWORD=crème\n') });
-  t.true(secretsIn(valuesOf(store, 'shop'), [], copies).includes('crème'));
+  t.is(valueMasksOf(store, 'shop')?.log('with crème'), 'with ***');
 
   const fromOldLeader = { ...NO_VALUES, Files: { 'a.env': old.toString('base64') } };
   const Utf8Files = { 'a.env': copies['a.env']?.toString('base64') ?? '' };

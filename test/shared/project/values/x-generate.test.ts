@@ -26,6 +26,17 @@ test('every generated value has exactly the requested size', (t) => {
   t.is(new Set([1, 2, 3, 4].map(() => draw('password 1024')).join('')).size, 62);
 });
 
+test('a generated value of any format is intact in the password and in the query of a URL', (t) => {
+  for (const format of ['password 1024', 'hex 1024', 'base64 1024', 'base64 1']) {
+    const value = draw(format);
+    const { host, password, searchParams } = new URL(`amqp://app:${value}@queue/?key=${value}`);
+    t.deepEqual(
+      [host, decodeURIComponent(password), searchParams.get('key')],
+      ['queue', value, value],
+    );
+  }
+});
+
 test('an invalid declaration is an error with its line', (t) => {
   for (const text of [
     '{KEY: passwrd}',

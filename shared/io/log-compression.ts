@@ -1,5 +1,5 @@
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import type { LogBlock } from '../../../../../shared/gen/shoal/v1/logs.ts';
+import type { LogBlock } from '../gen/shoal/v1/logs.ts';
 
 type Lines = Pick<LogBlock, 'lines' | 'isCompressed'>;
 
