@@ -10,6 +10,8 @@ import type { FollowOptions } from './release/follow.ts';
 
 /** The rules of a deployment from Git, which has no user to ask. */
 type Unattended = Readonly<{
+  /** Throws unless the builds can start. */
+  beforeBuilds(loaded: LoadedStack): Promise<void>;
   /** Wraps the builder of the stack's images. */
   builder(build: ServiceBuilder, loaded: LoadedStack): ServiceBuilder;
   /** Throws unless the plan can be applied. It is called before anything but images is created. */

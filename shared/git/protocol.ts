@@ -25,10 +25,17 @@ export type Outcome =
   /** `retry` is a failure that can end without a new commit. */
   | Readonly<{ kind: 'failed' | 'retry'; message: string }>;
 
+/** With `incomplete`, the client has changed nothing. The agent downloads the submodules, and runs the client again. */
+export type ClientOutcome =
+  | Outcome
+  | Readonly<{ kind: 'incomplete'; submodules: readonly string[] }>;
+
 /** Image references by the hash of their builds' inputs. */
 export type BuiltImages = Readonly<Record<string, string>>;
 
 export type DeployResult = Readonly<{ outcome: Outcome; images?: BuiltImages }>;
+
+export type ClientResult = Readonly<{ outcome?: ClientOutcome; images?: BuiltImages }>;
 
 /** An empty event only keeps the connection open. */
 export type AttemptEvent = Partial<DeployResult> &
@@ -45,4 +52,6 @@ export type DeployJob = Readonly<{
   /** The number of attempts in a row that have had a temporary failure. */
   retries: number;
   images: BuiltImages;
+  /** The paths of the submodules that need no download. */
+  submodules: readonly string[];
 }>;

@@ -6,7 +6,7 @@ const ERRORS = {
   'not-a-manager': /^This node is not a swarm manager/,
   'mode-change': /^service mode change is not allowed$/,
   'out-of-sequence': /out of sequence/,
-  'copy-source-missing': /^".*": not found\b/m,
+  'copy-source-missing': /(^|: )".*": not found\b/m,
   'caused-by-cancel': /context canceled/,
   cancelled: /^context cancell?ed$/,
 
@@ -38,9 +38,14 @@ const ERRORS = {
   'ssh-host-key': /Host key verification failed/,
   'git-denied':
     /Permission denied \(|Authentication failed|could not read (Username|Password)|returned error: 40[13]|repository (?:'[^']*' )?not found|does not appear to be a git repository|not have permission/i,
-  'git-protocol': /transport '\w+' not allowed/,
-  'git-network':
-    /Could not resolve|Failed to connect|Connection (refused|reset|closed|timed out)|unreachable|No route to host|returned error: (429|5\d\d)|early EOF|unexpected disconnect|hung up unexpectedly/i,
+  'git-not-served': /Could not read from remote repository|^fatal: remote error: /m,
+  'git-outage':
+    /^(ssh|kex_exchange_identification|client_loop|banner exchange): |Unable to negotiate|Received disconnect|Connection (refused|reset|closed|timed out)|closed by remote host|Broken pipe|unreachable|unavailable|not (available|accessible)|internal (\w+ )?error|try again|temporar|too many|rate limit|maintenance|early EOF|unexpected disconnect/im,
+  'git-bad-commit':
+    /^(fatal|error): (transport '\w+' not allowed|No url found for submodule|invalid path |bad config line |invalid value for |pathspec |.*(File name too long|File too large|died of signal 25)$)/m,
+  'git-missing-commit': /Fetched in submodule path .* did not contain /,
+  'git-filler':
+    /^(warning:|hint:|Cloning into |Failed to clone |fatal: (Could not read from remote repository|clone of .* failed$)|Please make sure you have the correct access rights|and the repository exists)/i,
 
   // Parsers.
   'text-after-json': /after JSON/,
@@ -85,11 +90,6 @@ export function isOutsideError(error: OutsideError, message: string): boolean {
 export function missingFile(error: string): Readonly<{ kind: string; name: string }> | undefined {
   const [, kind, name] = /^(secret|config) not found: (\S+)$/.exec(error) ?? [];
   return kind && name ? { kind, name } : undefined;
-}
-
-/** Returns the path of the submodule that Git has failed to download. */
-export function failedSubmodule(error: string): string | undefined {
-  return /submodule path '([^']+)'/.exec(error)?.[1];
 }
 
 /** Returns the network that Docker's error names as missing. */

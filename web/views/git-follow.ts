@@ -81,6 +81,12 @@ export function FollowForm({ taken, onFollowed, close }: Props) {
       h('input', { ...url, required: true, placeholder: 'git@example.com:team/shop.git' }),
     ),
     isHttps && field('Token', secretInput(token, false)),
+    isHttps &&
+      h(
+        'p',
+        { class: 'quiet' },
+        'If the token belongs to a user name, use https://USER@HOST/PATH.',
+      ),
     field('Branch', h('input', { ...branch, required: true })),
     field('Directory', h('input', { ...path, placeholder: 'the root of the repository' })),
     field('Stack', h('input', { ...name, placeholder: stack })),

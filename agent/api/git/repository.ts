@@ -1,4 +1,4 @@
-// Reads a repository with Git, and explains Git's errors. Each command runs in its own container.
+// Reads a repository with Git. Each command runs in its own container.
 
 import {
   GitCredential,
@@ -8,12 +8,17 @@ import {
 import { type GitAddress, parseGitAddress } from '../../../shared/git/address.ts';
 import type { Outcome, PollResult } from '../../../shared/git/protocol.ts';
 import type { ProxySettings } from '../../../shared/model/network/http-proxy.ts';
-import { failedSubmodule, isOutsideError } from '../../../shared/reasons/outside.ts';
+import { isOutsideError } from '../../../shared/reasons/outside.ts';
+import { maskOf } from '../../../shared/text/mask.ts';
+import { isFaultOfCommit, isRefusal, reasonOf } from './errors.ts';
 import type { RunSandboxed, SandboxResult } from './types.ts';
 
 export type RepositoryDeps = Readonly<{ run: RunSandboxed; proxies: ProxySettings }>;
 
 export type Download = Readonly<{ kind: 'ready'; subject: string }> | Outcome;
+
+/** Both paths are relative to the checkout. `parent` is the submodule that contains this one, or empty. */
+type Submodule = Readonly<{ parent: string; path: string }>;
 
 const CHECKOUT = '/checkout';
 const [KEY, KNOWN_HOSTS, CREDENTIAL] = ['/run/git/key', '/run/git/hosts', '/run/git/credential'];
@@ -23,13 +28,18 @@ const SSH_OPTIONS = [
   'StrictHostKeyChecking=yes',
   'CheckHostIP=no',
   'UpdateHostKeys=no',
+  // Hides login banners and warnings, which would precede the cause of a failure.
+  'LogLevel=ERROR',
   'ConnectTimeout=20',
   'ServerAliveInterval=15',
   `UserKnownHostsFile=${KNOWN_HOSTS}`,
 ];
 const MAX_SUBJECT_LENGTH = 200;
-const MAX_REASON_LENGTH = 300;
-const LFS_POINTER = '^version https://git-lfs\\.github\\.com/spec/v1$';
+/** Makes Git write all received data to the disk at once, where the attempt measures its progress. */
+const KEEP_PACKS = 'fetch.unpackLimit=1';
+/** Git treats this depth as unlimited. Unlike `--unshallow`, it is also valid for a complete repository. */
+const WHOLE_HISTORY = '--depth=2147483647';
+const ALL_REFS = ['+refs/heads/*:refs/remotes/origin/*', '+refs/tags/*:refs/tags/*'];
 
 export class Repository {
   readonly #deps: RepositoryDeps;
@@ -57,44 +67,47 @@ export class Repository {
     return { kind: 'no-branch', message };
   }
 
-  /** Checks out a commit and its submodules into an empty directory, if that commit is still the tip of the branch. */
+  /** Checks out a commit without its submodules into an empty directory, if that commit is still the tip of the branch. */
   async download(hash: string, directory: string, signal: AbortSignal): Promise<Download> {
-    const { url, branch, path } = this.#settings;
+    const { url, branch } = this.#settings;
     const git = (...args: string[]) => this.#git(args, signal, directory);
     const shallow = ['--quiet', '--depth=1', '--no-tags', '--template=', `--branch=${branch}`];
     const clone = await git('clone', ...shallow, '--', url, '.');
     if (clone.exitCode !== 0) {
       const message = `cannot download the commit: ${this.#accessFailure(clone).message}`;
-      return { kind: isAccessError(clone) ? 'retry' : 'failed', message };
+      return { kind: isFaultOfCommit(clone) ? 'failed' : 'retry', message };
     }
     const tip = await git('log', '-1', `--format=%H %<(${MAX_SUBJECT_LENGTH},trunc)%s`);
     const [, found, subject = ''] = /^([0-9a-f]{40,64}) (.*)/.exec(tip.stdout) ?? [];
-    if (found === undefined) return failed(`cannot read the commit: ${reasonOf(tip)}`);
-    if (found !== hash) return { kind: 'moved', hash: found };
-    const modules = await git(
-      'submodule',
-      '--quiet',
-      'update',
-      '--init',
-      '--recursive',
-      '--depth=1',
-    );
-    if (modules.exitCode !== 0) return this.#submoduleFailure(modules);
-    const inLfs = `:(attr:filter=lfs)${path}`;
-    const pointers = await git(
-      'grep',
-      '-l',
-      '--recurse-submodules',
-      '-e',
-      LFS_POINTER,
-      '--',
-      inLfs,
-    );
-    if (pointers.exitCode > 1) return failed(`cannot search the commit: ${reasonOf(pointers)}`);
-    if (pointers.exitCode === 1) return { kind: 'ready', subject: subject.trim() };
-    return failed(
-      `${pointers.stdout.trim().split('\n').at(-1)} is stored in Git LFS, which is not supported. Commit the file itself, or download it in the Dockerfile`,
-    );
+    if (found === undefined)
+      return { kind: 'retry', message: `cannot read the commit: ${reasonOf(tip)}` };
+    return found === hash
+      ? { kind: 'ready', subject: subject.trim() }
+      : { kind: 'moved', hash: found };
+  }
+
+  /** Checks out a submodule of the commit in `directory`. Returns the outcome of a failure. */
+  async downloadSubmodule(
+    { parent, path }: Submodule,
+    directory: string,
+    signal: AbortSignal,
+  ): Promise<Outcome | undefined> {
+    const git = (at: string, ...args: string[]) =>
+      this.#git(['-C', `./${at}`, '--literal-pathspecs', ...args], signal, directory);
+    const own = parent === '' ? path : path.slice(parent.length + 1);
+    const update = () =>
+      git(parent, 'submodule', '--quiet', 'update', '--init', '--force', '--depth=1', '--', own);
+    let result = await update();
+    // Without version 2 of Git's protocol, as on a plain SSH server, only the tip of a branch or a tag can be requested.
+    if (
+      isOutsideError('git-missing-commit', result.stderr) &&
+      !isOutsideError('git-outage', result.stderr)
+    ) {
+      const options = ['--quiet', '--no-recurse-submodules', WHOLE_HISTORY];
+      result = await git(path, 'fetch', ...options, 'origin', ...ALL_REFS);
+      if (result.exitCode === 0) result = await update();
+    }
+    return result.exitCode === 0 ? undefined : this.#submoduleFailure(path, result);
   }
 
   #accessFailure(result: SandboxResult): Exclude<PollResult, { kind: 'found' }> {
@@ -104,30 +117,35 @@ export class Repository {
       const message = `the host key of ${host} has changed. If you expect that, confirm the new key with "${follow}"`;
       return { kind: 'host-key', message };
     }
-    if (!isOutsideError('git-denied', result.stderr))
-      return { kind: 'unreachable', message: reasonOf(result) };
+    if (!isRefusal(result)) return { kind: 'unreachable', message: reasonOf(result) };
     const remedy =
       protocol === 'ssh'
-        ? `give read access to the public key in "shoal git status --stack ${this.#source.id}"`
-        : `pass a token with read access to "${follow} --token-file FILE"`;
+        ? `give read access to the public key in "shoal git status --stack ${this.#source.id}". If the server accepts only RSA keys, follow its HTTPS URL with a token instead`
+        : `pass a token with read access to "${follow} --token-file FILE". If the token belongs to a user name, also pass the URL with that name, as in https://USER@${this.#settings.url.replace(/^https:\/\/([^/]*@)?/, '')}`;
     const message = `${host} has denied the access (${reasonOf(result)}). Check the URL, and ${remedy}`;
     return { kind: 'denied', message };
   }
 
-  #submoduleFailure(result: SandboxResult): Outcome {
-    const { stderr } = result;
-    const path = failedSubmodule(stderr)?.replace(`${CHECKOUT}/`, '');
-    const failure = `cannot download ${path ? `the submodule ${path}` : 'a submodule'}: ${reasonOf(result)}`;
+  #submoduleFailure(path: string, result: SandboxResult): Outcome {
     const { host, protocol } = this.#address;
-    const errors = ['git-denied', 'git-protocol', 'ssh-host-key'] as const;
-    if (errors.some((error) => isOutsideError(error, stderr)))
-      return failed(
-        `${failure}. A private submodule must be on ${host}, have a relative URL in .gitmodules, and be readable with the same ${protocol === 'ssh' ? 'key' : 'token'}. A public one can have any HTTPS URL`,
-      );
-    return { kind: isOutsideError('git-network', stderr) ? 'retry' : 'failed', message: failure };
+    // Only the key of the repository's own server is known.
+    const isOtherServer = isOutsideError('ssh-host-key', result.stderr);
+    const kind = isOtherServer || isFaultOfCommit(result) ? 'failed' : 'retry';
+    const failure = `cannot download the submodule ${path}: ${reasonOf(result)}`;
+    if (isOutsideError('git-missing-commit', result.stderr))
+      return { kind, message: `${failure}. Check that you have pushed the submodule's commit` };
+    if (kind === 'retry' && !isRefusal(result)) return { kind, message: failure };
+    return {
+      kind,
+      message: `${failure}. A private submodule must be on ${host}, have a relative URL in .gitmodules, and be readable with the same ${protocol === 'ssh' ? 'key' : 'token'}. A public one can have any HTTPS URL. To skip the submodule, exclude it in .dockerignore, or set "update = none" in .gitmodules`,
+    };
   }
 
-  #git(args: readonly string[], signal: AbortSignal, directory?: string): Promise<SandboxResult> {
+  async #git(
+    args: readonly string[],
+    signal: AbortSignal,
+    directory?: string,
+  ): Promise<SandboxResult> {
     const { run, proxies } = this.#deps;
     const { host, port, user } = this.#address;
     const { privateKey, token } = this.#source.credential ?? GitCredential.create();
@@ -135,10 +153,10 @@ export class Repository {
     // Git asks this helper only for the repository's own server, so neither a redirect nor a submodule gets the token.
     const helper = `credential.${origin}.helper=!f() { test "$1" != get || cat ${CREDENTIAL}; }; f`;
     const { hostKey } = this.#settings;
-    return run(
+    const result = await run(
       {
         kind: 'git',
-        argv: ['git', ...(token === '' ? [] : ['-c', helper]), ...args],
+        argv: ['git', '-c', KEEP_PACKS, ...(token === '' ? [] : ['-c', helper]), ...args],
         env: [
           'LC_ALL=C.UTF-8',
           'GIT_TERMINAL_PROMPT=0',
@@ -154,30 +172,17 @@ export class Repository {
         files: {
           [KEY]: privateKey,
           [KNOWN_HOSTS]: hostKey && `${port === 22 ? host : `[${host}]:${port}`} ${hostKey}\n`,
-          [CREDENTIAL]: `username=${decodeURIComponent(user) || 'git'}\npassword=${token}\n`,
+          [CREDENTIAL]: `username=${decodeURIComponent(user) || defaultUser(host)}\npassword=${token}\n`,
         },
       },
       signal,
     );
+    // A server can repeat the token in its message, which viewers can read.
+    return { ...result, stderr: maskOf([token])(result.stderr) };
   }
 }
 
-const failed = (message: string): Outcome => ({ kind: 'failed', message });
-
-function isAccessError({ stderr }: SandboxResult): boolean {
-  const errors = ['git-network', 'git-denied', 'ssh-host-key'] as const;
-  return errors.some((error) => isOutsideError(error, stderr));
-}
-
-/** Returns the line of Git's output that names the cause. The later ones only report its consequences. */
-function reasonOf({ stderr, exitCode, isOutOfMemory }: SandboxResult): string {
-  if (isOutOfMemory) return 'git has run out of memory';
-  const lines = stderr.split('\n').map((line) => line.replace(/^(fatal|error): /i, '').trim());
-  const known = ['git-denied', 'git-protocol', 'git-network', 'ssh-host-key'] as const;
-  const found =
-    lines.find((line) => known.some((error) => isOutsideError(error, line))) ??
-    lines.find((line) => line !== '');
-  return (
-    found?.replace(/\.$/, '').slice(0, MAX_REASON_LENGTH) ?? `git exited with code ${exitCode}`
-  );
+/** Returns the user for a token whose URL names none. Bitbucket requires this one for its access tokens, and most servers ignore the user. */
+function defaultUser(host: string): string {
+  return host.toLowerCase() === 'bitbucket.org' ? 'x-token-auth' : 'git';
 }

@@ -4,6 +4,7 @@ import { isAbsolute, relative, resolve } from 'node:path';
 import { isRemoteContext } from '../../../shared/docker/build-context.ts';
 import { fileReason } from '../../../shared/text/io/text-file.ts';
 import { slashed } from '../../files/io/local-system.ts';
+import { noteRead } from '../../files/io/read-observer.ts';
 import type { BuildOptions, BuildPlace, BuildSecret } from '../build-options.ts';
 
 export type Dockerfile = Readonly<{
@@ -31,6 +32,7 @@ export async function checkBuild(options: BuildOptions, place: BuildPlace): Prom
 }
 
 export async function checkContext(directory: string): Promise<void> {
+  noteRead(directory);
   const found = await stat(directory).catch(cannotRead(`build context ${directory}`));
   if (!found.isDirectory()) throw new Error(`build context ${directory} is not a directory`);
 }
@@ -46,6 +48,7 @@ export async function dockerfileOf({
     return { name: ADDED_DOCKERFILE, content: Buffer.from(inlineDockerfile) };
   await checkContext(directory);
   const path = resolve(directory, dockerfile);
+  noteRead(path);
   // Docker also accepts the default name in lower case.
   const real = await realpath(path)
     .catch(() => realpath(path.replace(/(?<=[\\/])Dockerfile$/, 'dockerfile')))
@@ -60,6 +63,7 @@ export async function dockerfileOf({
 
 export async function secretContent(secret: BuildSecret): Promise<Buffer> {
   if ('value' in secret) return Buffer.from(secret.value);
+  noteRead(secret.file);
   return readFile(secret.file).catch(cannotRead(`secret ${secret.id} from ${secret.file}`));
 }
 

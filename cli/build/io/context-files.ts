@@ -9,6 +9,7 @@ import { setImmediate } from 'node:timers/promises';
 import type { ContextEntry } from '../../../shared/docker/api/service-images.ts';
 import { decodeIgnoreFile, parseIgnore } from '../../../shared/docker/dockerignore.ts';
 import { linkTargetOf, modeOf, slashed } from '../../files/io/local-system.ts';
+import { noteRead } from '../../files/io/read-observer.ts';
 import { tarOf } from '../../files/io/tar-entry.ts';
 import { checkContext, type Dockerfile } from './build-files.ts';
 
@@ -101,6 +102,7 @@ function* filesIn(
 ): Generator<ContextFile> {
   // The path is normalized once per directory instead of twice per file.
   const directory = join(root, path, sep);
+  noteRead(directory);
   for (const name of readdirSync(directory).sort()) {
     const here = path === '' ? name : `${path}/${name}`;
     const isIgnored = rules.ignores(here);
@@ -126,6 +128,7 @@ function* localFile(name: string, path: string, file: Stats): Generator<ContextF
   else if (file.isSymbolicLink()) {
     yield { entry: [name, 'symlink', mode, seconds, 0, String(linkTargetOf(path))], content: [] };
   } else if (file.isFile()) {
+    noteRead(path);
     yield {
       entry: [name, 'file', mode, seconds, file.size, ''],
       content: blocksOf(path, file.size),

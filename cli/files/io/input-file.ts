@@ -6,6 +6,7 @@ import { messageOf, ShoalError } from '../../../shared/errors.ts';
 import { envOfFile } from '../../../shared/project/compose/env-file.ts';
 import { decodeText } from '../../../shared/text/decode.ts';
 import { fileReason, readTextFile } from '../../../shared/text/io/text-file.ts';
+import { noteRead } from './read-observer.ts';
 
 /** Reads a token, key or password from a file. As a command-line argument, it would be visible to every user of the host. */
 export async function readToken(file: string): Promise<string> {
@@ -66,6 +67,7 @@ export function bytesIn(path: string): Uint8Array {
 
 /** Calls `read` and adds the path to any error, because a project can involve many files. */
 function withPathInError<T>(path: string, read: () => T): T {
+  noteRead(path);
   try {
     return read();
   } catch (error) {

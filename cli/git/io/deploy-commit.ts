@@ -1,8 +1,15 @@
 // The hidden command that a manager's agent runs in a container. It is `shoal deploy`, but it stops instead of asking.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
 import { messageOf } from '../../../shared/errors.ts';
-import type { DeployJob, DeployResult, Outcome } from '../../../shared/git/protocol.ts';
+import type {
+  ClientOutcome,
+  ClientResult,
+  DeployJob,
+  Outcome,
+} from '../../../shared/git/protocol.ts';
 import { shortCommit } from '../../../shared/git/text.ts';
 import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
@@ -18,24 +25,27 @@ import { type Mask, maskOf } from '../../../shared/text/mask.ts';
 import { FULL_LOG } from '../../build/io/build-log.ts';
 import type { ServiceBuilder } from '../../build/io/service-builder.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { noteRead, observeReadsWith } from '../../files/io/read-observer.ts';
 import { engineFor } from '../../follow/io/engine-for.ts';
 import { OutageError } from '../../follow/io/follow.ts';
 import { completeHintsWith } from '../../output/io/output.ts';
 import { destructiveRefusal } from '../../stack/ask/review.ts';
 import { deploy } from '../../stack/deploy.ts';
+import type { ComposeBuild } from '../../stack/load/builds.ts';
 import type { DeployOptions } from '../../stack/options.ts';
 import type { StackChange } from '../../stack/plan/change.ts';
 import { copyTrial } from '../../stack/plan/check.ts';
 import { reportingOf } from '../../stack/report/reporting.ts';
 import { isWorthRetrying, openQuestions, upgradedDatabases } from '../questions.ts';
 import { BuildReuse } from './build-reuse.ts';
+import { CheckoutGaps, listContexts } from './checkout-gaps.ts';
 
 const MAX_LINE_LENGTH = 65_536;
 
 /** Ends a deployment before it has changed anything. */
 class Stop extends Error {
-  readonly outcome: Outcome;
-  constructor(outcome: Outcome) {
+  readonly outcome: ClientOutcome;
+  constructor(outcome: ClientOutcome) {
     super(outcome.kind);
     this.outcome = outcome;
   }
@@ -53,11 +63,14 @@ export async function runGitDeploy([
   for (const name of Object.keys(process.env)) delete process.env[name];
   completeHintsWith((text) => withoutSocket(engine, text));
   const reuse = new BuildReuse(job.images);
-  const write = (result: Partial<DeployResult>) =>
+  const gaps = new CheckoutGaps(process.cwd(), job.submodules);
+  observeReadsWith((path) => gaps.note(path));
+  const write = (result: ClientResult) =>
     writeFileSync(resultPath, JSON.stringify({ ...result, images: reuse.images }));
-  const outcome = await deployCommit(engine, job, reuse, () => write({})).then(
+  const outcome = await deployCommit(engine, job, reuse, gaps, () => write({})).then(
     (): Outcome => ({ kind: 'done' }),
-    (error: unknown) => outcomeOf(engine, error),
+    // Missing content can cause any error.
+    (error: unknown) => gaps.outcome() ?? outcomeOf(engine, error),
   );
   write({ outcome });
 }
@@ -66,10 +79,12 @@ async function deployCommit(
   engine: Engine,
   job: DeployJob,
   reuse: BuildReuse,
+  gaps: CheckoutGaps,
   onBuilt: () => void,
 ): Promise<void> {
   const { stack, settings, approval } = job;
   const { path, composeFiles, envFiles, profiles, environment, timeoutMs } = settings;
+  noteRead(resolve(path));
   if (path !== '' && !existsSync(path)) throw new Error(`the commit has no directory ${path}`);
   process.chdir(path || '.');
   const flags = {
@@ -101,14 +116,25 @@ async function deployCommit(
     buildPlace: 'cluster',
     onSteps: onBuilt,
     unattended: {
-      builder(build, { specs, source }) {
+      async beforeBuilds({ builds }) {
+        // A build reports its own missing files later, with the name of its service.
+        for (const { options } of builds) await listContexts(options).catch(() => undefined);
+        requireComplete(gaps);
+      },
+      builder(build, { specs, source, builds }) {
         const running = new Set(specs.flatMap(({ Labels }) => Labels?.[STACK_IMAGE_LABEL] ?? []));
         return reuse.around(
-          withMaskedLog(build, maskOf(Object.values(source.generation.drawn))),
+          withMaskedLog(
+            withServiceNames(build, builds),
+            maskOf(Object.values(source.generation.drawn)),
+          ),
           running,
         );
       },
-      review: (change, findings) => review(engine, job, change, findings, options),
+      async review(change, findings) {
+        requireComplete(gaps);
+        await review(engine, job, change, findings, options);
+      },
       // A manager of 0.7.0 rolls back only on request, and then also a database.
       isAtomic: async ({ planInput }) =>
         (await clusterFeatures(engine)).has('default-rollback')
@@ -119,6 +145,28 @@ async function deployCommit(
   await deploy(engine, { flags, rest: [], prefersStored: true, keepsTags: true }, options);
 }
 
+function requireComplete(gaps: CheckoutGaps): void {
+  const outcome = gaps.outcome();
+  if (outcome !== undefined) throw new Stop(outcome);
+}
+
+/** Names the services of a build in its log and in its error. */
+function withServiceNames(build: ServiceBuilder, builds: readonly ComposeBuild[]): ServiceBuilder {
+  return async (repositories, options, log = FULL_LOG) => {
+    const names = builds
+      .filter(({ repository }) => repositories.includes(repository))
+      .map(({ service }) => service)
+      .join(', ');
+    log.write(`Building ${names}\n`);
+    return build(repositories, options, log).catch((cause: unknown) => {
+      const message = `cannot build ${names}: ${stripVTControlCharacters(messageOf(cause))}`;
+      throw isTemporary(cause)
+        ? new Stop({ kind: 'retry', message })
+        : new Error(message, { cause });
+    });
+  };
+}
+
 /** The leader masks the stored values, but a generated value is stored only after the builds. */
 function withMaskedLog(build: ServiceBuilder, mask: Mask): ServiceBuilder {
   return async (repositories, options, log = FULL_LOG) => {
@@ -126,7 +174,7 @@ function withMaskedLog(build: ServiceBuilder, mask: Mask): ServiceBuilder {
     let rest = '';
     const write = (text: string) => {
       const end = text.lastIndexOf('\n') + 1;
-      if (end > 0) log.write(mask(rest + text.slice(0, end)));
+      if (end > 0) log.write(mask(stripVTControlCharacters(rest + text.slice(0, end))));
       rest = ((end > 0 ? '' : rest) + text.slice(end)).slice(0, MAX_LINE_LENGTH);
     };
     try {
@@ -181,14 +229,18 @@ async function requireImages(engine: Engine, change: StackChange): Promise<void>
   }
 }
 
-function outcomeOf(engine: Engine, error: unknown): Outcome {
+function outcomeOf(engine: Engine, error: unknown): ClientOutcome {
   if (error instanceof Stop) return error.outcome;
   const message = withoutSocket(engine, messageOf(error));
-  const isTemporary =
+  return { kind: isTemporary(error) ? 'retry' : 'failed', message };
+}
+
+function isTemporary(error: unknown): boolean {
+  return (
     error instanceof OutageError ||
     (error instanceof EngineError && error.isOutage) ||
-    isOutsideError('registry-unavailable', message);
-  return { kind: isTemporary ? 'retry' : 'failed', message };
+    isOutsideError('registry-unavailable', messageOf(error))
+  );
 }
 
 /** Removes the address of the container's socket, which means nothing to a user. */

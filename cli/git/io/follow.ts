@@ -57,11 +57,13 @@ export const FOLLOW_FLAGS = {
   profile: { value: 'NAME', many: true, about: 'Enable a Compose profile' },
   'host-key': {
     value: 'FINGERPRINT',
-    about: 'Accept the SSH server only if its key has this SHA256 fingerprint, without asking',
+    about:
+      'Accept the SSH server only if one of its keys has this SHA256 fingerprint, without asking',
   },
   'token-file': {
     value: 'FILE',
-    about: 'Read the token for an HTTPS URL from this file, or "-" for standard input',
+    about:
+      'Read the token for an HTTPS URL from this file, or "-" for standard input. If the token belongs to a user name, put that name in the URL, as in https://USER@HOST/PATH',
   },
   'use-hosts': {
     about:
@@ -191,11 +193,18 @@ async function confirmedHostKey(
   expected: string | undefined,
 ): Promise<string> {
   const { host } = parseGitAddress(url);
-  const { Key, Fingerprint } = await postGit<HostKeyJson>(engine, '/git/host-key', { URL: url });
+  const scanned = await postGit<HostKeyJson>(engine, '/git/host-key', { URL: url });
+  // Some providers publish their fingerprints without the prefix.
+  const known = [scanned, ...(scanned.Others ?? [])].find((one) =>
+    expected === undefined
+      ? one.Key === stored
+      : [expected, `SHA256:${expected}`].includes(one.Fingerprint),
+  );
+  if (known !== undefined) return known.Key;
+  const { Key, Fingerprint } = scanned;
   const text = `the ${Key.split(' ')[0]} host key of ${host} has the fingerprint ${Fingerprint}`;
-  if (expected !== undefined && expected !== Fingerprint)
+  if (expected !== undefined)
     throw new Error(`${text}, which is not the one in --host-key. Nothing was changed`);
-  if (expected !== undefined || Key === stored) return Key;
   printNote(
     `T${text.slice(1)}\n${stored ? 'It is not the key that the cluster has used until now.\n' : ''}`,
   );

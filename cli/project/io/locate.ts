@@ -5,6 +5,7 @@ import { basename, delimiter, dirname, join, relative, resolve } from 'node:path
 import { interpolated, type Variables } from '../../../shared/project/compose/interpolate.ts';
 import { childOf, type Node } from '../../../shared/project/compose/node.ts';
 import { readTextFile } from '../../../shared/text/io/text-file.ts';
+import { noteRead } from '../../files/io/read-observer.ts';
 import {
   declaredEnvironments,
   declaredNames,
@@ -129,6 +130,7 @@ export async function parsed(paths: readonly string[], given: string | undefined
   const texts: [string, string][] = [];
   for (const path of paths) {
     const name = path === '-' ? STANDARD_INPUT : path;
+    noteRead(path);
     const text = path === '-' ? await standardInput() : (await readTextFile(path)).text;
     texts.push([resolve(name), text]);
     // As in Compose, each document of a file overrides the previous one.
@@ -165,6 +167,7 @@ function projectName(directory: string): string {
 
 export function defaultFiles(directory = ''): readonly string[] {
   const pairs = DEFAULT_FILES.map((pair) => pair.map((name) => join(directory, name)));
+  for (const path of pairs.flat()) noteRead(path);
   const found = pairs.find(([path = '']) => existsSync(path)) ?? [];
   return found.filter((path) => existsSync(path));
 }

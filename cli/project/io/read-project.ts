@@ -19,6 +19,7 @@ import {
 } from '../../../shared/project/values/stored.ts';
 import { checkedInnerFile } from '../../../shared/project/values/x-generate.ts';
 import { readComposeText } from '../../files/io/input-file.ts';
+import { noteRead } from '../../files/io/read-observer.ts';
 import { environmentOfStack, rejectDefaultVariables, variablesFileOf } from '../environment.ts';
 import {
   defaultFiles,
@@ -134,6 +135,7 @@ export async function readProject(
   };
   const otherText = (path: string) => {
     const actual = inEnvironment(path, own.directory, environment, exists);
+    noteRead(actual);
     return exists(actual) ? recorded(otherFiles, path, actual) : undefined;
   };
   const variablesFile = environment === undefined ? '.env' : variablesFileOf(environment);

@@ -9,6 +9,7 @@ import type { Variables } from '../../../shared/project/compose/interpolate.ts';
 import type { Meaning } from '../../../shared/project/compose/meaning.ts';
 import { UNSET_IN_DOTENV } from '../../../shared/project/compose/unset-variables.ts';
 import { readComposeText } from '../../files/io/input-file.ts';
+import { noteRead } from '../../files/io/read-observer.ts';
 import { variablesFileOf } from '../environment.ts';
 
 /** Selects the env files that supply the variables of a project. */
@@ -72,5 +73,6 @@ export function variablesFiles(
 
 /** A directory named `.env` is usually a Python environment. */
 function isFile(path: string): boolean {
+  noteRead(path);
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === false;
 }

@@ -30,6 +30,7 @@ export async function build(
   const canRefuse = !consent['allow-destructive'] && unattended === undefined;
   if (canRefuse && loaded.builds.length > 0 && (await isRisky(engine, loaded)))
     await refuseBeforeBuild(engine, await stackChange(engine, loaded), options);
+  await unattended?.beforeBuilds(loaded);
   const plain = serviceBuilder(engine, buildPlace, { isDisposable: true });
   const builder = unattended?.builder(plain, loaded) ?? plain;
   const isVerbose = reporting.isVerbose || unattended !== undefined;

@@ -59,9 +59,19 @@ export type GitSourceJson = Readonly<{
   Head?: string;
   /** The commit that is being deployed, or that was tried last. */
   Commit?: GitCommitJson;
+  /**
+   * The recent commits before `Commit`, newest first. Only `GET /stacks/{name}/git` returns them, and only those that its
+   * parameter `commit` selects have a `Log`.
+   */
+  Earlier?: readonly GitCommitJson[];
   /** The commit that the stack runs. Absent if it runs none, or if that is unknown. */
   DeployedCommit?: string;
 }>;
 
-/** The response of `POST /git/host-key`. */
-export type HostKeyJson = Readonly<{ Key: string; Fingerprint: string }>;
+/** The response of `POST /git/host-key`, with the key of the type that OpenSSH prefers. */
+export type HostKeyJson = Readonly<{
+  Key: string;
+  Fingerprint: string;
+  /** The server's keys of other types. */
+  Others?: readonly Readonly<{ Key: string; Fingerprint: string }>[];
+}>;

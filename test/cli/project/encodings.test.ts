@@ -93,6 +93,7 @@ test.serial('a commit deploys the same services in every supported form', async 
       isFirst: true,
       retries: 0,
       images: {},
+      submodules: [],
     };
     const [jobPath, resultPath] = [join(host.folder, 'job'), join(host.folder, 'result')];
     writeFileSync(jobPath, JSON.stringify(job));

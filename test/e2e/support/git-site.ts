@@ -33,6 +33,14 @@ export class Repository {
     this.clone = join(directory, name);
   }
 
+  static async create(directory: string, name: string): Promise<Repository> {
+    const repository = new Repository(directory, name);
+    mkdirSync(repository.clone, { recursive: true });
+    await repository.git('init', '--initial-branch=main');
+    await repository.git('init', '--bare', '--initial-branch=main', repository.bare);
+    return repository;
+  }
+
   async git(...args: string[]): Promise<string> {
     const env = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: '1' };
     return (await run('git', [...AUTHOR, ...args], { cwd: this.clone, env })).stdout.trim();
@@ -124,12 +132,8 @@ export class GitSite {
     return `--net=/run/netns/shoal-${this.cluster.name}-${name}`;
   }
 
-  async repository(name: string): Promise<Repository> {
-    const repository = new Repository(this.directory, name);
-    mkdirSync(repository.clone, { recursive: true });
-    await repository.git('init', '--initial-branch=main');
-    await repository.git('init', '--bare', '--initial-branch=main', repository.bare);
-    return repository;
+  repository(name: string): Promise<Repository> {
+    return Repository.create(this.directory, name);
   }
 
   sshUrl({ bare }: Repository): string {

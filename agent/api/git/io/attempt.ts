@@ -1,27 +1,28 @@
 // Runs one attempt to deploy a commit. Git downloads it in one container, and the client deploys it in another one.
 
-import { chmod, chown, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Clock, sleepOrAbort } from '../../../../shared/clock.ts';
+import type { Clock } from '../../../../shared/clock.ts';
 import { formatCompactDuration } from '../../../../shared/docker/duration.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import { GitCommit, GitSettings, type GitSource } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { gitCaller } from '../../../../shared/git/caller.ts';
 import {
   type AttemptEvent,
+  type ClientOutcome,
+  type ClientResult,
   type DeployJob,
   type DeployResult,
   GIT_DEPLOY_COMMAND,
 } from '../../../../shared/git/protocol.ts';
 import { shortCommit } from '../../../../shared/git/text.ts';
-import { runProgram } from '../../../../shared/io/run-program.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { ProxySettings } from '../../../../shared/model/network/http-proxy.ts';
 import { DEFAULT_RELEASE_TIMEOUT_MS } from '../../../../shared/project/steps/release-limits.ts';
 import type { Dispatch } from '../../engine/dispatch.ts';
 import { EngineServer } from '../../engine/io/server.ts';
-import { type Download, Repository } from '../repository.ts';
-import { MAX_CHECKOUT_BYTES, MAX_CHECKOUT_FILES, SANDBOX_USER } from '../types.ts';
+import { type RunSandboxed, SANDBOX_USER } from '../types.ts';
+import { Checkout, LimitError } from './checkout.ts';
 import { CLIENT_COMMAND, type Sandbox } from './sandbox.ts';
 
 export type AttemptDeps = Readonly<{
@@ -35,7 +36,7 @@ export type AttemptDeps = Readonly<{
 
 type Attempt = Readonly<{
   source: GitSource;
-  checkout: string;
+  checkout: Checkout;
   /** A directory in memory. */
   memory: string;
   emit(event: AttemptEvent): Promise<unknown>;
@@ -43,10 +44,6 @@ type Attempt = Readonly<{
   signal: AbortSignal;
 }>;
 
-/** An attempt has exceeded a limit, as it would again. */
-class LimitError extends Error {}
-
-const MEASURE_MS = 1_000;
 const [SOCKET, JOB, RESULT] = ['/run/git/shoal.sock', '/run/git/job.json', '/run/git/result.json'];
 
 /** Returns the result of an attempt, and never throws. Nothing of the attempt remains on the host afterwards. */
@@ -68,16 +65,15 @@ export async function runAttempt(
   try {
     const { disk, memory, remove } = await deps.sandbox.workspace();
     try {
-      const checkout = join(disk, 'checkout');
-      await mkdir(checkout);
-      await chown(checkout, SANDBOX_USER, SANDBOX_USER);
+      const directory = join(disk, 'checkout');
+      await mkdir(directory);
+      await chown(directory, SANDBOX_USER, SANDBOX_USER);
+      const run: RunSandboxed = (...job) => deps.sandbox.run(...job);
+      const checkout = new Checkout({ ...deps, run }, source, directory);
       const signal = AbortSignal.any([cancel, late.signal]);
       // A release has its own timeouts.
       const attempt = { source, checkout, memory, emit, signal, onRelease: () => timer.cancel() };
-      const downloaded = await download(deps, attempt);
-      if (downloaded.kind !== 'ready') return { outcome: downloaded };
-      await emit({ subject: downloaded.subject });
-      return await deploy(deps, attempt, downloaded.subject);
+      return await downloadAndDeploy(deps, attempt);
     } finally {
       await remove();
     }
@@ -93,48 +89,21 @@ export async function runAttempt(
   }
 }
 
-async function download(
-  { sandbox, proxies, clock }: AttemptDeps,
-  { source, checkout, emit, signal }: Attempt,
-): Promise<Download> {
-  const hash = source.commit?.hash ?? '';
-  await emit({ lines: [`Downloading commit ${shortCommit(hash)}`] });
-  const stop = new AbortController();
-  const within = AbortSignal.any([signal, stop.signal]);
-  const watch = async () => {
-    for (;;) {
-      await sleepOrAbort(clock, MEASURE_MS, within);
-      if (within.aborted) return;
-      await checkSize(checkout, within).catch((error: unknown) => stop.abort(error));
+/** Only the client can tell which submodules the project reads, so it runs again until none of them is missing. */
+async function downloadAndDeploy(deps: AttemptDeps, attempt: Attempt): Promise<DeployResult> {
+  const { source, checkout, emit, signal } = attempt;
+  await emit({ lines: [`Downloading commit ${shortCommit(source.commit?.hash ?? '')}`] });
+  const downloaded = await checkout.download(signal);
+  if (downloaded.kind !== 'ready') return { outcome: downloaded };
+  await emit({ subject: downloaded.subject });
+  for (;;) {
+    const { outcome, ...built } = await deploy(deps, attempt, downloaded.subject);
+    if (outcome.kind !== 'incomplete') return { outcome, ...built };
+    for (const path of outcome.submodules) {
+      await emit({ lines: [`Downloading submodule ${path}`] });
+      const failure = await checkout.addSubmodule(path, signal);
+      if (failure !== undefined) return { outcome: failure };
     }
-  };
-  const watching = watch();
-  try {
-    const repository = new Repository({ run: (...job) => sandbox.run(...job), proxies }, source);
-    const result = await repository.download(hash, checkout, within);
-    await checkSize(checkout, within);
-    // Builds and shipped files must not depend on the clone's own data, which differs in each download.
-    await rm(join(checkout, '.git'), { recursive: true, force: true });
-    return result;
-  } finally {
-    stop.abort();
-    await watching;
-  }
-}
-
-/** Throws a LimitError if a directory is too large. */
-async function checkSize(directory: string, signal: AbortSignal): Promise<void> {
-  const limits = [
-    ['--bytes', MAX_CHECKOUT_BYTES, `${MAX_CHECKOUT_BYTES >> 20} MiB`],
-    ['--inodes', MAX_CHECKOUT_FILES, `${MAX_CHECKOUT_FILES} files`],
-  ] as const;
-  for (const [unit, limit, text] of limits) {
-    // du fails if Git removes a temporary file meanwhile, but still prints the total.
-    const { stdout } = await runProgram('du', ['-s', unit, directory], { signal });
-    if (Number.parseInt(stdout, 10) >= limit)
-      throw new LimitError(
-        `the commit and its download exceed the limit of ${text}: move large files to an image or a volume, or follow a smaller repository`,
-      );
   }
 }
 
@@ -142,23 +111,25 @@ async function deploy(
   { sandbox, api, log }: AttemptDeps,
   { source, checkout, memory, emit, onRelease, signal }: Attempt,
   subject: string,
-): Promise<DeployResult> {
+): Promise<ClientResult & Readonly<{ outcome: ClientOutcome }>> {
   const { id: stack, settings = GitSettings.create(), commit = GitCommit.create() } = source;
   const job: DeployJob = {
     ...{ stack, settings, subject, hash: commit.hash, approval: commit.approval },
     isFirst: !source.hasDeployed,
     retries: commit.retries,
     images: source.images,
+    submodules: checkout.submodules,
   };
   const caller = gitCaller(source);
   const [socketPath, resultPath] = [join(memory, 'sock'), join(memory, 'result')];
   const readResult = async () =>
-    JSON.parse((await readFile(resultPath, 'utf8')) || '{}') as Partial<DeployResult>;
+    JSON.parse((await readFile(resultPath, 'utf8')) || '{}') as ClientResult;
   const asOperator: Dispatch = async (request) => {
     if (request.method === 'POST' && request.target.endsWith(`/stacks/${stack}/releases`)) {
       onRelease();
       // The release can outlive this attempt, so the leader receives its images now.
-      await emit(await readResult());
+      const { images } = await readResult();
+      await emit({ ...(images && { images }) });
     }
     return api({ ...request, caller });
   };
@@ -179,7 +150,7 @@ async function deploy(
         env: [`DOCKER_HOST=unix://${SOCKET}`],
         workingDirectory: root,
         mounts: {
-          [root]: { source: checkout },
+          [root]: { source: checkout.directory },
           [SOCKET]: { source: socketPath },
           [RESULT]: { source: resultPath, isWritable: true },
         },

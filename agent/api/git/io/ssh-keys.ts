@@ -42,7 +42,7 @@ export function generateSshKey(
   };
 }
 
-/** Returns the key that an SSH server presents to this host. Throws ShoalError `failed-precondition` if there is none. */
+/** Returns the keys that an SSH server presents to this host. Throws ShoalError `failed-precondition` if there is none. */
 export async function scanHostKey(
   run: RunSandboxed,
   { host, port }: GitAddress,
@@ -52,10 +52,10 @@ export async function scanHostKey(
   const argv = ['ssh-keyscan', ...options, host];
   const { stdout } = await run({ kind: 'git', argv, env: [], workingDirectory: '/' }, signal);
   const keys = stdout.split('\n').flatMap((line) => /^[^#\s]+ (\S+ \S+)$/.exec(line)?.[1] ?? []);
-  const [Key] = HOST_KEY_TYPES.flatMap((type) =>
+  const [preferred, ...Others] = HOST_KEY_TYPES.flatMap((type) =>
     keys.filter((key) => key.split(' ')[0]?.includes(type)),
-  );
-  if (Key !== undefined) return { Key, Fingerprint: fingerprintOf(Key) };
+  ).map((Key) => ({ Key, Fingerprint: fingerprintOf(Key) }));
+  if (preferred !== undefined) return { ...preferred, Others };
   throw new ShoalError(
     'failed-precondition',
     `no SSH server responds at port ${port} of ${host}: check the URL, and that the managers can connect to it`,

@@ -14,6 +14,7 @@ import {
 import { pack } from '../../../../shared/shipped/io/package.ts';
 import { fileReason } from '../../../../shared/text/io/text-file.ts';
 import { IS_WINDOWS, linkTargetOf, modeOf } from '../../../files/io/local-system.ts';
+import { noteRead } from '../../../files/io/read-observer.ts';
 
 /** Returns the bind sources of this machine. `isRemote` is true if the daemon is on another one. */
 export function localBindFiles(isRemote: boolean): BindFiles {
@@ -24,6 +25,7 @@ export function localBindFiles(isRemote: boolean): BindFiles {
 function existsLocally(mountPath: string): boolean {
   const path = localPathOf(mountPath);
   if (path === undefined) return false;
+  noteRead(path);
   try {
     return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
   } catch (error) {
@@ -46,6 +48,7 @@ function readLocalFiles(directory: string, root: string, hollow: readonly string
     const entry = { path, mode: modeOf(stats) & SHIPPED_MODE_BITS, uid, gid };
     const shown = posix.join(root, path);
     const isHollow = hollow.includes(shown);
+    if (!isHollow && !stats.isSymbolicLink()) noteRead(file);
     const none = () => new Uint8Array();
     if (stats.isDirectory()) found.push({ ...entry, type: 'directory', read: none });
     else if (stats.isFile()) {
