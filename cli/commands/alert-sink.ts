@@ -49,10 +49,11 @@ const ADD_FLAGS = {
     about:
       'Also send the alerts of temporary stacks (those deployed with --expires), such as previews of pull requests',
   },
+  deployments: { about: 'Also announce each successful deployment and manual rollback of a stack' },
 } as const satisfies Flags;
 type AddFlags = Values<typeof ADD_FLAGS>;
 
-const MESSAGE_FLAGS = ['ca-root', 'min-severity', 'previews'];
+const MESSAGE_FLAGS = ['ca-root', 'min-severity', 'previews', 'deployments'];
 const FLAGS_OF_TYPE: Readonly<Record<AlertSinkType, readonly string[]>> = {
   slack: ['url-file', ...MESSAGE_FLAGS],
   discord: ['url-file', ...MESSAGE_FLAGS],
@@ -69,6 +70,7 @@ export const sinkAdd = command({
   flags: ADD_FLAGS,
   examples: [
     'shoal alert sink add slack',
+    'shoal alert sink add slack releases --deployments',
     'shoal alert sink add discord production --url-file webhook.txt',
     'shoal alert sink add ntfy --url-file topic.txt --token-file token.txt --min-severity critical',
     'shoal alert sink add email --smtp smtp://mail.example.com:587 --username shoal --from shoal@example.com --to ops@example.com',
@@ -96,6 +98,7 @@ export const sinkAdd = command({
       username: flags.username,
       'min-severity': flags['min-severity'],
       previews: flags.previews || undefined,
+      deployments: flags.deployments || undefined,
     };
     await addSink(engine, name, settings, secrets);
     const sent = type === 'heartbeat' ? 'the first heartbeat' : 'a test message';

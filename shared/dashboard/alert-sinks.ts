@@ -22,6 +22,7 @@ export type SinkSettings = Readonly<{
   username?: string | undefined;
   'min-severity'?: string | undefined;
   previews?: true | undefined;
+  deployments?: true | undefined;
 }>;
 
 const PATH = '/cluster/alert-sinks';
@@ -106,10 +107,11 @@ export async function removeSink(api: Api, name: string): Promise<void> {
 }
 
 /** Returns which alerts a sink receives. */
-export function sinkFilterText({ MinSeverity, Previews }: AlertSinkJson): string {
+export function sinkFilterText({ MinSeverity, Previews, Deployments }: AlertSinkJson): string {
   if (MinSeverity === undefined) return 'heartbeats';
   const count = SEVERITIES.indexOf(MinSeverity) + 1;
-  return [...SEVERITIES.slice(0, count), ...(Previews ? ['previews'] : [])].join(',');
+  const others = [...(Previews ? ['previews'] : []), ...(Deployments ? ['deployments'] : [])];
+  return [...SEVERITIES.slice(0, count), ...others].join(',');
 }
 
 /** Removes the config first, because the managers keep the secrets of an existing sink. */

@@ -9,6 +9,7 @@ import type {
   Task,
 } from '../gen/shoal/v1/objects.ts';
 import type { VolumeSpec } from '../gen/shoal/v1/storage.ts';
+import { hasDeploymentsSetting } from '../model/cluster/alert-sink.ts';
 import { RETIRED_FEATURES } from './retired.ts';
 
 /** The stored data that can use a feature, by the name of its table. */
@@ -86,6 +87,14 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
     requiresAllNodes: true,
+  },
+  'deployment-messages': {
+    title: 'a sink that announces deployments',
+    usage: '`shoal alert sink add --deployments`, or the setting `deployments` of a sink.',
+    since: '0.8.0',
+    // An older leader would reject the unknown setting, and send no alerts to the sink.
+    detect: { config: (spec) => hasDeploymentsSetting({ spec }) },
+    requiredInLog: false,
   },
   'format-2': {
     title: 'data format 2',

@@ -33,6 +33,7 @@ export function SinkForm({ onAdded, close }: Props) {
   const [smtp, from, to] = [useField(), useField(), useField()];
   const [username, password] = [useField(), useField()];
   const [previews, setPreviews] = useState(false);
+  const [deployments, setDeployments] = useState(false);
   const type = typeField.value as AlertSinkType;
   const [isEmail, hasMessages] = [type === 'email', type !== 'heartbeat'];
   const hasLogin = isEmail || type === 'ntfy';
@@ -52,6 +53,7 @@ export function SinkForm({ onAdded, close }: Props) {
       ...(user !== '' && { username: user }),
       ...(hasMessages && severity.value !== 'warning' && { 'min-severity': severity.value }),
       ...(hasMessages && previews && { previews }),
+      ...(hasMessages && deployments && { deployments }),
     };
     const secrets = Object.entries({
       url: isEmail ? '' : url.value.trim(),
@@ -94,6 +96,7 @@ export function SinkForm({ onAdded, close }: Props) {
     hasMessages && [
       field('Receives', select(severity, SEVERITIES)),
       checkField('Also the alerts of temporary stacks', previews, setPreviews),
+      checkField('Also announce successful deployments', deployments, setDeployments),
     ],
     h(
       'p',

@@ -26,6 +26,7 @@ export const ALERT_SINKS: Section = {
               'The least severe alerts that the sink receives. Absent for a heartbeat URL.',
             ),
             'Previews?': boolean('Whether the sink receives the alerts of temporary stacks.'),
+            'Deployments?': boolean('Whether the sink announces successful deployments.'),
           }),
         ),
       ),

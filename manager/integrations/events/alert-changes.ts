@@ -3,14 +3,20 @@ import { SEVERITIES, type Severity } from '../../../shared/problems/kinds.ts';
 import { problemOf } from '../../../shared/problems/problem.ts';
 import type { Change } from '../../store/types.ts';
 
-/** Selects the problems that a sink receives as alerts. */
+/** Selects the problems that a sink receives as alerts, and whether it receives deployments. */
 export type AlertFilter = Readonly<{
   minSeverity: Severity;
-  /** Whether the problems of temporary stacks are included. */
+  /** Whether the problems and deployments of temporary stacks are included. */
   previews: boolean;
+  /** Whether successful deployments are announced. */
+  deployments: boolean;
 }>;
 
-export const DEFAULT_FILTER: AlertFilter = { minSeverity: 'warning', previews: false };
+export const DEFAULT_FILTER: AlertFilter = {
+  minSeverity: 'warning',
+  previews: false,
+  deployments: false,
+};
 
 /**
  * - `begin`: the problem has started, or has started to match the filter.

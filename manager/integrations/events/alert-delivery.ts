@@ -93,6 +93,7 @@ export class AlertDelivery {
     const { store, log } = this.#deps;
     const backlog = this.#backlog;
     const secrets = secretsOf(this.#settings);
+    const { deployments } = this.#settings.filter;
     const advance = (hasChanges: boolean) => {
       if (backlog.isDone) this.#position.move(backlog.index, hasChanges);
     };
@@ -103,7 +104,9 @@ export class AlertDelivery {
         for await (const batch of store.watch({ from: backlog.index, signal, needsTasks: false })) {
           const hasCritical = backlog.add(batch).some(({ alert }) => isCritical(alert));
           advance(batch.changes.some(({ table }) => table !== 'sink'));
-          if (batch.changes.some(({ table }) => table === 'alert')) this.#hasWork.notify();
+          const canAdd = (table: string) =>
+            table === 'alert' || (deployments && table === 'release');
+          if (batch.changes.some(({ table }) => canAdd(table))) this.#hasWork.notify();
           const hasNewSecret = batch.changes.some(
             ({ table, action, object }) =>
               table === 'secret' &&
@@ -155,7 +158,8 @@ export class AlertDelivery {
         waitMs = Number.POSITIVE_INFINITY;
       }
       if (!backlog.isDone || this.#position.hasFailed) {
-        const urgency = backlog.hasCritical ? 'critical' : 'ordinary';
+        const isOrdinary = backlog.hasAlerts || this.#position.hasFailed;
+        const urgency = backlog.hasCritical ? 'critical' : isOrdinary ? 'ordinary' : 'deployment';
         waitMs = Math.min(waitMs, this.#budget.waitMs(urgency, clock.monotonicMs()) - GATHER_MS);
       }
       if (waitMs <= 0) return;

@@ -47,7 +47,9 @@ export class AlertSinks {
           type: settings.target.kind,
           secrets,
           error,
-          ...(isHeartbeat(config) ? { minSeverity: '', previews: false } : settings.filter),
+          ...(isHeartbeat(config)
+            ? { minSeverity: '', previews: false, deployments: false }
+            : settings.filter),
         };
       })
       .sort((a, b) => (a.name < b.name ? -1 : 1));

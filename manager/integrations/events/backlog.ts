@@ -1,19 +1,23 @@
 import type { Alert } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
 import { type AlertFilter, alertChangeOf, isCritical, matches } from './alert-changes.ts';
+import { type Deployment, deploymentOf } from './deployments.ts';
 import type { Notice, Report } from './messages/message.ts';
 
 /** Maximum number of waiting notices, in addition to one for each active alert. */
 const MAX_NOTICES = 10_000;
+/** Maximum number of waiting deployments. The oldest ones are dropped. */
+const MAX_DEPLOYMENTS = 1_000;
 
 /** The id of a sink's config, and the filter of the sink. */
 type Recipient = Readonly<{ id: string; filter: AlertFilter }>;
 
-/** The changes of alerts that one sink has not received yet. */
+/** The changes of alerts and the deployments that one sink has not received yet. */
 export class Backlog {
   readonly #view: Pick<ReadView, 'all' | 'count'>;
   readonly #sink: Recipient;
   #notices: Notice[] = [];
+  #deployments: Deployment[] = [];
   #hasGap = false;
   #isSending = false;
   #index: number;
@@ -31,7 +35,12 @@ export class Backlog {
 
   /** Whether the sink has received everything up to `index`. */
   get isDone(): boolean {
-    return this.#notices.length === 0 && !this.#hasGap && !this.#isSending;
+    return !this.hasAlerts && this.#deployments.length === 0 && !this.#isSending;
+  }
+
+  /** Whether anything other than a deployment is waiting. */
+  get hasAlerts(): boolean {
+    return this.#notices.length > 0 || this.#hasGap;
   }
 
   /** Whether a waiting notice is about a critical alert. */
@@ -42,6 +51,11 @@ export class Backlog {
   /** Adds the changes of one Raft entry, and returns the new notices. */
   add({ index, changes, atMs }: ChangeBatch): Notice[] {
     this.#index = index;
+    for (const one of changes) {
+      const deployment = deploymentOf(one, this.#sink.filter);
+      if (deployment)
+        this.#deployments = [...this.#deployments, deployment].slice(-MAX_DEPLOYMENTS);
+    }
     const added = changes.flatMap((one): Notice[] => {
       if (one.table !== 'alert' || this.#isAboutSink(one.object)) return [];
       const change = alertChangeOf(one, this.#sink.filter);
@@ -78,7 +92,8 @@ export class Backlog {
 
   /** Removes all notices for one attempt to send them. The caller must then call `settle`. */
   take(): Report {
-    const report = { notices: this.#notices, hasGap: this.#hasGap };
+    const report = { notices: this.#notices, hasGap: this.#hasGap, deployments: this.#deployments };
+    this.#deployments = [];
     this.#notices = [];
     this.#hasGap = false;
     this.#isSending = true;
@@ -90,6 +105,9 @@ export class Backlog {
     this.#isSending = false;
     if (unsent === undefined) return;
     this.#notices = [...unsent.notices, ...this.#notices];
+    this.#deployments = [...(unsent.deployments ?? []), ...this.#deployments].slice(
+      -MAX_DEPLOYMENTS,
+    );
     this.#hasGap ||= unsent.hasGap;
   }
 

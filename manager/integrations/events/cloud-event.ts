@@ -11,6 +11,7 @@ import {
   DEFAULT_FILTER,
   matches,
 } from './alert-changes.ts';
+import { type Deployment, deploymentOf } from './deployments.ts';
 import type { SinkSettings } from './settings.ts';
 
 /** A CloudEvents 1.0 event in JSON format. `data` is the event as `docker events` prints it. */
@@ -43,8 +44,12 @@ export function eventsOf(
 ): CloudEvent[] {
   return changes.flatMap((change, at) => {
     const position = positions?.[at] ?? at;
-    const events = change.table === 'alert' ? alertEvents(change, filter) : changeEvents(change);
+    const deployment = deploymentOf(change, filter);
     const when = atMs ?? change.object.meta?.updatedAtMs ?? 0;
+    // The filter alone selects these events, so that `types` cannot contradict it.
+    if (deployment !== undefined)
+      return [cloudEvent(deploymentEvent(deployment), `${index}-${position}`, source, when)];
+    const events = change.table === 'alert' ? alertEvents(change, filter) : changeEvents(change);
     return events.flatMap((event, part) => {
       if (!isSelected(event.type, types)) return [];
       const id = part === 0 ? `${index}-${position}` : `${index}-${position}-${part}`;
@@ -106,6 +111,19 @@ function alertEvent(action: AlertChange, alert: Alert): SwarmEvent {
   const { cause: message, severity, remedy } = problemOf(alert);
   const attributes = { alert: kind, name: subjectName, message, severity, remedy };
   return { type: 'alert', action, actorId: subjectId, attributes };
+}
+
+function deploymentEvent({
+  stack,
+  release,
+  isRollback,
+  user,
+  note,
+  commit,
+}: Deployment): SwarmEvent {
+  const kind = isRollback ? 'rollback' : 'deploy';
+  const attributes = { name: stack, release: String(release), kind, user, note, commit };
+  return { type: 'deployment', action: 'succeed', actorId: stack, attributes };
 }
 
 function cloudEvent(event: SwarmEvent, id: string, source: string, atMs: number): CloudEvent {

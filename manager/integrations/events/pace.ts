@@ -2,9 +2,10 @@
 
 /**
  * After a burst, a sink gets one message per interval. Messages without a critical alert can use only the first half of
- * the burst, so they never delay one. That is at most 250 messages per day, which is the limit of ntfy.sh.
+ * the burst, so they never delay one. In the same way, messages with only deployments leave some of that half to the
+ * warnings. That is at most 250 messages per day, which is the limit of ntfy.sh.
  */
-const BURST = { ordinary: 10, critical: 20 };
+const BURST = { deployment: 7, ordinary: 10, critical: 20 };
 const INTERVAL_MS = 380_000;
 const REPEAT_MS = 86_400_000;
 

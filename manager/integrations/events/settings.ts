@@ -40,7 +40,7 @@ const DEFAULT_MAX_LENGTH = 100_000;
 /** An SMTP server must accept this many recipients (RFC 5321). */
 const MAX_RECIPIENTS = 100;
 const EVENT_TYPES = ['service', 'node', 'network', 'secret', 'config', 'cluster', 'host', 'alert'];
-const FILTER = ['min-severity', 'previews', 'pending-seconds'];
+const FILTER = ['min-severity', 'previews', 'deployments', 'pending-seconds'];
 const COMMON = ['type', 'url', 'events', ...FILTER, 'ca-secret', 'certificate-secret'];
 const ALERTS = ['type', ...FILTER, 'ca-secret'];
 const LOGIN = ['username', 'password-secret', 'token-secret'];
@@ -199,12 +199,15 @@ function filterOf(values: Readonly<Record<string, unknown>>): AlertFilter {
   const {
     'min-severity': wanted = DEFAULT_FILTER.minSeverity,
     previews = DEFAULT_FILTER.previews,
+    deployments = DEFAULT_FILTER.deployments,
   } = values;
   const minSeverity = SEVERITIES.find((severity) => severity === wanted);
   if (minSeverity === undefined)
     throw invalidSetting('min-severity', `must be one of ${SEVERITIES.join(', ')}`);
   if (typeof previews !== 'boolean') throw invalidSetting('previews', 'must be true or false');
-  return { minSeverity, previews };
+  if (typeof deployments !== 'boolean')
+    throw invalidSetting('deployments', 'must be true or false');
+  return { minSeverity, previews, deployments };
 }
 
 function eventTypes(value: unknown): string[] {

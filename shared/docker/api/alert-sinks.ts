@@ -9,7 +9,8 @@ export type AlertSinkJson = Readonly<{
   Secrets: readonly string[];
   /** The error of the last attempt to send a message, or an empty string. */
   Error: string;
-  /** Absent for a heartbeat sink, like `Previews`. */
+  /** Absent for a heartbeat sink, like `Previews` and `Deployments`. */
   MinSeverity?: Severity;
   Previews?: boolean;
+  Deployments?: boolean;
 }>;

@@ -42,6 +42,11 @@ export function isHeartbeat(config: Config): boolean {
   return settingsOf(config).type === 'heartbeat';
 }
 
+/** Reports whether the config of a sink has the setting `deployments`, with any value. */
+export function hasDeploymentsSetting(config: Config): boolean {
+  return settingsOf(config).deployments !== undefined;
+}
+
 function settingsOf({ spec, utf8Copy }: Config): JsonFields {
   if (spec?.labels[EVENT_SINK_LABEL] === undefined) return {};
   try {

@@ -10,13 +10,17 @@ export function alertSinkRoutes({ access }: Pick<EngineDeps, 'access'>): Route[]
       async ({ caller, signal }) => {
         const sinks = await access.control(caller).alertSinks(signal);
         return json(
-          sinks.map(({ id, name, type, secrets, error, minSeverity, previews }) => ({
+          sinks.map(({ id, name, type, secrets, error, minSeverity, previews, deployments }) => ({
             ID: id,
             Name: name,
             Type: type,
             Secrets: secrets,
             Error: error,
-            ...(minSeverity !== '' && { MinSeverity: minSeverity, Previews: previews }),
+            ...(minSeverity !== '' && {
+              MinSeverity: minSeverity,
+              Previews: previews,
+              Deployments: deployments,
+            }),
           })),
         );
       },

@@ -1,6 +1,7 @@
 import type { Alert } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { problemOf } from '../../../../shared/problems/problem.ts';
 import { type AlertChange, rankOf } from '../alert-changes.ts';
+import type { Deployment } from '../deployments.ts';
 
 /**
  * A change of an alert. `active` reports an alert whose beginning the sink may have missed, and `repeat` is the daily
@@ -13,7 +14,11 @@ export type Notice = Readonly<{
 }>;
 
 /** The notices for one message, in order. `hasGap` is set if other notices were lost. */
-export type Report = Readonly<{ notices: readonly Notice[]; hasGap: boolean }>;
+export type Report = Readonly<{
+  notices: readonly Notice[];
+  hasGap: boolean;
+  deployments?: readonly Deployment[];
+}>;
 
 export type Origin = Readonly<{ clusterId: string; sinkName: string }>;
 
@@ -30,6 +35,7 @@ type Entry = Notice & Readonly<{ begins: number }>;
 
 const MAX_TITLE_PART = 64;
 const MAX_NAME_BYTES = 255;
+const MAX_LINE_BYTES = 400;
 const MIN_GROUP_BYTES = 120;
 /** The space that is reserved for a text such as " and 1234 more". */
 const MORE_BYTES = 24;
@@ -48,7 +54,12 @@ const GAP_TEXT = 'Alerts may have begun or ended without a message. Only those b
 export function composeMessage(report: Report, origin: Origin, maxBytes: number): Message {
   const entries = entriesOf(report.notices);
   const before = report.hasGap ? [GAP_TEXT] : [];
-  const after = [footer(origin)];
+  const { deployments = [] } = report;
+  const hasAlerts = entries.length > 0 || report.hasGap;
+  if (deployments.length > 0 && !hasAlerts) return announcement(deployments, origin, maxBytes);
+  // The alerts keep most of the space.
+  const announced = deployments.length > 0 ? [deploymentLines(deployments, maxBytes >> 2)] : [];
+  const after = [...announced, footer(origin)];
   const freeBytes = maxBytes - byteLength([...before, '', ...after].join('\n\n'));
   const details = entries.map((entry) => detailsOf(entry, origin)).join('\n\n');
   const text =
@@ -72,6 +83,34 @@ export function testMessage(origin: Origin): Message {
 export function probeMessage(origin: Origin): Message {
   const body = `An earlier message to this sink failed. Run "shoal status" to list the current problems.\n\n${footer(origin)}`;
   return { status: 'info', title: 'This sink works again', body };
+}
+
+function announcement(
+  deployments: readonly Deployment[],
+  origin: Origin,
+  maxBytes: number,
+): Message {
+  const stacks = [...new Set(deployments.map(({ stack }) => stack))];
+  const end = `\n\n${footer(origin)}`;
+  return {
+    status: 'resolved',
+    title: `Deployed: ${stacks.length === 1 ? titlePart(stacks.join()) : `${stacks.length} stacks`}`,
+    body: deploymentLines(deployments, maxBytes - byteLength(end)) + end,
+  };
+}
+
+/** Returns one line for each deployment that fits, newest first. */
+function deploymentLines(deployments: readonly Deployment[], maxBytes: number): string {
+  const lines = deployments.toReversed().map(({ stack, release, isRollback, user, note }) => {
+    const start = `${isRollback ? 'ROLLED BACK' : 'DEPLOYED'} ${stack}: release ${release}`;
+    return clip(oneLine(`${start}${user && ` by ${user}`}${note && `, ${note}`}`), MAX_LINE_BYTES);
+  });
+  return fitList(lines, '\n', maxBytes);
+}
+
+function titlePart(text: string): string {
+  const name = text.replaceAll(/[^\w.-]/gu, '-');
+  return name.length > MAX_TITLE_PART ? `${name.slice(0, MAX_TITLE_PART)}...` : name;
 }
 
 /**
@@ -100,8 +139,7 @@ function titleOf(entries: readonly Entry[], origin: Origin): string {
   const [first] = entries;
   if (first === undefined) return 'Alerts may have been missed';
   if (entries.length === 1) {
-    const name = nameOf(first.alert, origin).replaceAll(/[^\w.-]/gu, '-');
-    const subject = name.length > MAX_TITLE_PART ? `${name.slice(0, MAX_TITLE_PART)}...` : name;
+    const subject = titlePart(nameOf(first.alert, origin));
     const prefix = TITLE_PREFIXES[first.change] ?? '';
     return `${prefix}${kindText(first.alert)}${subject && `: ${subject}`}`;
   }

@@ -679,6 +679,8 @@ export interface AlertSinkStatus {
   minSeverity: string;
   /** Whether the sink receives the alerts of temporary stacks. */
   previews: boolean;
+  /** Whether the sink announces successful deployments. */
+  deployments: boolean;
 }
 
 export interface TestAlertSinkRequest {
@@ -6114,7 +6116,7 @@ export const ListAlertSinksResponse: MessageFns<ListAlertSinksResponse> = {
 };
 
 function createBaseAlertSinkStatus(): AlertSinkStatus {
-  return { id: "", name: "", type: "", secrets: [], error: "", minSeverity: "", previews: false };
+  return { id: "", name: "", type: "", secrets: [], error: "", minSeverity: "", previews: false, deployments: false };
 }
 
 export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
@@ -6139,6 +6141,9 @@ export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
     }
     if (message.previews !== false) {
       writer.uint32(56).bool(message.previews);
+    }
+    if (message.deployments !== false) {
+      writer.uint32(64).bool(message.deployments);
     }
     return writer;
   },
@@ -6212,6 +6217,14 @@ export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
             message.previews = reader.bool();
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.deployments = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6236,6 +6249,7 @@ export const AlertSinkStatus: MessageFns<AlertSinkStatus> = {
     message.error = object.error ?? "";
     message.minSeverity = object.minSeverity ?? "";
     message.previews = object.previews ?? false;
+    message.deployments = object.deployments ?? false;
     return message;
   },
 };

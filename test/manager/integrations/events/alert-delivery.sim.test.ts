@@ -11,7 +11,7 @@ import { createAction, removeAction, updateAction } from '../../../../manager/st
 import type { Writer } from '../../../../manager/store/types.ts';
 import { StoreWriter } from '../../../../manager/store/writer.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
-import { Alert, type ProblemDetails } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { Alert, type ProblemDetails, Release } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { EVENT_SINK_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { randomInt } from '../../../../shared/random.ts';
@@ -137,6 +137,19 @@ class World {
     const alert = alertOf(name, details);
     const { meta } = this.store.get('alert', alert.id) ?? {};
     await this.writer.write([updateAction('alert', { ...alert, meta })]);
+  }
+
+  /** Records a release, and ends it in the state `deployed` unless the fields have another one. */
+  async release(number: number, fields: Partial<Release> = {}): Promise<void> {
+    const id = `shop/${number}`;
+    const base = { id, number, stack: 'shop', kind: 'deploy', author: { name: 'git' } };
+    const release = Release.fromPartial({ ...base, state: 'deployed', ...fields });
+    await this.writer.write([createAction('release', { ...release, state: 'deploying' })]);
+    // A finished release is written again when its verdict changes.
+    for (const message of ['', 'again']) {
+      const { meta } = this.store.get('release', id) ?? {};
+      await this.writer.write([updateAction('release', { ...release, message, meta })]);
+    }
   }
 
   /** Returns the titles of the messages that arrive within `durationMs`. */
@@ -548,5 +561,45 @@ test('a failing sink is reported through another one, and an election does not r
     titles.filter((title) => title !== ''),
     ['Resolved: Sink failing: monitor'],
   );
+  await world.stop();
+});
+
+test('a sink announces each successful deployment once, if it has the setting', async (t) => {
+  const plain = await new World().addSink();
+  await plain.release(1);
+  t.deepEqual(await plain.titlesWithin(HOUR), []);
+  await plain.stop();
+
+  const world = await new World().addSink({ ...EMAIL, deployments: true });
+  await world.clock.advance(MINUTE);
+  await world.release(1, { note: '3f2a9c1 Open\nthe shop' });
+  await world.release(2, { state: 'failed' });
+  await world.release(3, { kind: 'undo' });
+  await world.release(4, { expiresAtMs: 1 });
+  world.respond = () => ({ kind: 'retry', error: 'down' });
+  await world.clock.advance(10_000);
+  world.respond = () => SENT;
+  await world.changeLeader();
+  t.deepEqual(await world.titlesWithin(HOUR), ['Deployed: shop']);
+  t.regex(
+    world.attempts.at(-1)?.body ?? '',
+    /^DEPLOYED shop: release 1 by git, 3f2a9c1 Open the shop\n\nShoal cluster/,
+  );
+  await world.release(5, { kind: 'rollback' });
+  await world.toggle('h1');
+  t.deepEqual(await world.titlesWithin(HOUR), ['Node down: h1']);
+  t.regex(world.attempts.at(-1)?.body ?? '', /^ROLLED BACK shop: release 5 by git$/m);
+  await world.stop();
+});
+
+test('frequent deployments do not delay a warning', async (t) => {
+  const world = await new World().addSink({ ...EMAIL, deployments: true });
+  for (let number = 1; number <= 20; number++) {
+    await world.release(number);
+    await world.clock.advance(10_000);
+  }
+  await world.toggle('h1');
+  t.deepEqual(await world.titlesWithin(10_000), ['Node down: h1']);
+  t.is(world.attempts.flatMap(({ body }) => body.match(/^DEPLOYED/gm) ?? []).length, 20);
   await world.stop();
 });

@@ -21,7 +21,7 @@ test('parseSink() fills in defaults', (t) => {
   });
   t.deepEqual(webhook.target, { kind: 'webhook', url: 'https://a/b', signatureSecret: 'key' });
   t.deepEqual([webhook.events, webhook.pendingSeconds], [['alert'], 60]);
-  t.deepEqual(webhook.filter, { minSeverity: 'warning', previews: false });
+  t.deepEqual(webhook.filter, { minSeverity: 'warning', previews: false, deployments: false });
 });
 
 test('parseSink() names the invalid key', (t) => {
@@ -43,6 +43,7 @@ test('parseSink() names the invalid key', (t) => {
     [{ ...nats, events: 'alert' }, /events: must be a list of service/],
     [{ ...nats, 'pending-seconds': 0 }, /pending-seconds: must be a positive integer/],
     [{ ...nats, 'min-severity': 'high' }, /min-severity: must be one of critical, warning, info/],
+    [{ ...email, deployments: 'yes' }, /deployments: must be true or false/],
     [{ ...email, previews: 'yes' }, /previews: must be true or false/],
     [
       { type: 'heartbeat', 'url-secret': 'https://a/b' },
