@@ -1,6 +1,6 @@
 import type { GitSourceJson } from '../../shared/docker/api/git.ts';
 import { commitName, reviewLines, shortCommit } from '../../shared/git/text.ts';
-import { oneArgument } from '../command-line/arguments.ts';
+import { oneArgument, UsageError } from '../command-line/arguments.ts';
 import { command, type Flags, type Group } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
@@ -10,6 +10,7 @@ import {
   changeSource,
   gitPath,
   listSources,
+  readCommit,
   readSource,
   reportSource,
   watchSource,
@@ -54,7 +55,7 @@ const follow = command({
 const status = command({
   name: 'status',
   about:
-    'Show the followed branch and the state of its newest commit. Outside a project, list all followed branches',
+    'Show the followed branch, the state of its newest commit, and the results of the commits before it. Outside a project, list all followed branches',
   flags: PROJECT_FLAGS,
   examples: ['shoal git status', 'shoal git status --stack shop --format json'],
   async run({ engine, flags }) {
@@ -71,18 +72,28 @@ const status = command({
 const logs = command({
   name: 'logs',
   about:
-    'Show the end of the output of the last deployment, including its builds. Requires the operator role',
+    'Show the end of the output of a deployment, including its builds. The default is the newest commit, and "shoal git status" lists the earlier ones. Requires the operator role',
+  takes: '[COMMIT]',
   flags: {
     ...PROJECT_FLAGS,
     follow: { short: 'f', about: 'Print new output until the deployment has ended' },
   },
   waits: true,
-  examples: ['shoal git logs', 'shoal git logs --follow'],
-  async run({ engine, flags }) {
-    const source = await readSource(engine, await requireStack(engine, flags));
-    const lines = source.Commit?.Log ?? [];
+  examples: ['shoal git logs', 'shoal git logs --follow', 'shoal git logs 3f2a9c1'],
+  async run({ engine, flags, rest }) {
+    const start = rest.length === 0 ? undefined : oneArgument(rest, 'a commit').toLowerCase();
+    if (start !== undefined && !/^[0-9a-f]{4,64}$/.test(start))
+      throw new UsageError('a commit is given by at least 4 digits of its hash');
+    const stack = await requireStack(engine, flags);
+    const found = start === undefined ? undefined : await readCommit(engine, stack, start);
+    const source = found?.source ?? (await readSource(engine, stack));
+    const commit = found?.commit ?? source.Commit;
+    const lines = commit?.Log ?? [];
     printOutput(flags, { json: lines, text: asText(lines) });
-    if (flags.follow) await watchSource(engine, source, printText);
+    const isEarlier = commit !== source.Commit;
+    // No other command shows why an earlier commit has failed.
+    if (isEarlier && commit?.Message) printNote(asText([commit.Message]));
+    if (flags.follow && !isEarlier) await watchSource(engine, source, printText);
     else if (lines.length === 0)
       printNote('No deployment has printed anything, or you lack the operator role.\n');
   },

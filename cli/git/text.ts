@@ -2,7 +2,13 @@
 
 import type { GitCommitJson, GitSourceJson } from '../../shared/docker/api/git.ts';
 import { humanDuration } from '../../shared/docker/duration.ts';
-import { commitName, reviewLines, shortCommit, sourceSummary } from '../../shared/git/text.ts';
+import {
+  commitName,
+  earlierResult,
+  reviewLines,
+  shortCommit,
+  sourceSummary,
+} from '../../shared/git/text.ts';
 import { printable } from '../../shared/text/text.ts';
 import { table } from '../terminal/table.ts';
 
@@ -31,7 +37,12 @@ export function sourceText(source: GitSourceJson, nowMs: number): string {
         `To deploy the newest commit and follow the branch again, run "shoal git resume --stack ${Stack}".`,
       ]
     : [...(failure ? [failure] : []), ...(Commit ? commitLines(Stack, Commit) : [])];
-  return asText([...fields, ...(details.length > 0 ? ['', ...details] : [])]);
+  const text = asText([...fields, ...(details.length > 0 ? ['', ...details] : [])]);
+  const earlier = (source.Earlier ?? []).map((one) =>
+    [shortCommit(one.Hash), earlierResult(one), ago(one.Since), one.Subject].map(printable),
+  );
+  if (earlier.length === 0) return text;
+  return `${text}\n${table(['EARLIER COMMIT', 'RESULT', 'WHEN', 'SUBJECT'], earlier)}`;
 }
 
 export function sourcesText(sources: readonly GitSourceJson[]): string {

@@ -1428,7 +1428,7 @@ paths:
               additionalProperties: false
       responses:
         '200':
-          description: The key that the server presents to this manager.
+          description: The keys that the server presents to this manager.
           content:
             application/json:
               schema:
@@ -1450,6 +1450,12 @@ paths:
           in: path
           description: Name of the stack.
           required: true
+          schema:
+            type: string
+        - name: commit
+          in: query
+          description: The start of a hash. The matching commits in `Earlier` include their `Log`.
+          required: false
           schema:
             type: string
       responses:
@@ -3976,6 +3982,9 @@ paths:
                         - info
                     Previews:
                       description: Whether the sink receives the alerts of temporary stacks.
+                      type: boolean
+                    Deployments:
+                      description: Whether the sink announces successful deployments.
                       type: boolean
                   required:
                     - ID
@@ -9595,6 +9604,11 @@ components:
         Commit:
           description: The commit that is being deployed, or that was tried last.
           $ref: '#/components/schemas/GitCommit'
+        Earlier:
+          description: The recent commits before `Commit`, newest first. Only `GET /stacks/{name}/git` returns them, and only those that its parameter `commit` selects have a `Log`.
+          type: array
+          items:
+            $ref: '#/components/schemas/GitCommit'
         DeployedCommit:
           description: The commit that the stack runs. Absent if it runs none, or if that is unknown.
           type: string
@@ -9603,13 +9617,26 @@ components:
         - Settings
         - Syncing
     HostKey:
-      description: The response of `POST /git/host-key`.
+      description: The response of `POST /git/host-key`, with the key of the type that OpenSSH prefers.
       type: object
       properties:
         Key:
           type: string
         Fingerprint:
           type: string
+        Others:
+          description: The server's keys of other types.
+          type: array
+          items:
+            type: object
+            properties:
+              Key:
+                type: string
+              Fingerprint:
+                type: string
+            required:
+              - Key
+              - Fingerprint
       required:
         - Key
         - Fingerprint

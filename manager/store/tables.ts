@@ -32,6 +32,7 @@ export const TABLE_NAMES = [
   'releaseSpec',
   'release',
   'gitSource',
+  'gitLog',
 ] as const satisfies readonly TableName[];
 
 const NAMED_TABLES = ['service', 'network', 'secret', 'config', 'user', 'volume'] as const;

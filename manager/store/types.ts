@@ -6,6 +6,7 @@ import type {
   Config,
   Credential,
   EventSink,
+  GitLog,
   GitSource,
   Network,
   Node,
@@ -45,6 +46,7 @@ export interface Tables {
   release: Release;
   releaseSpec: ReleaseSpec;
   gitSource: GitSource;
+  gitLog: GitLog;
 }
 export type TableName = keyof Tables;
 
@@ -120,6 +122,7 @@ export interface IndexNames extends Record<TableName, string> {
   issuer: never;
   certificate: never;
   gitSource: never;
+  gitLog: never;
 }
 
 /** The task counts of a service, or of one iteration of a job. */

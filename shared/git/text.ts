@@ -44,6 +44,11 @@ export function commitName({ Hash, Subject }: GitCommitJson): string {
   return `${shortCommit(Hash)} ${Subject}`.trim();
 }
 
+/** Returns what has become of a commit before the newest one. */
+export function earlierResult({ State }: GitCommitJson): string {
+  return State === 'deployed' || State === 'failed' ? State : 'superseded';
+}
+
 /** Returns the plan and the questions of a commit that waits. */
 export function reviewLines({ Plan, Questions }: GitCommitJson): string[] {
   const unlisted = Questions.filter(({ Text }) => !Plan.some((line) => line.includes(Text)));

@@ -155,11 +155,17 @@ test.serial('a commit that breaks the site is rolled back, and counts as failed'
 });
 
 test.serial('a hung build times out, and a force push with the fix deploys', async (t) => {
+  const broken = await repository.push('Break the build', {
+    'web/Dockerfile': dockerfile('echo no such package >&2; exit 3'),
+  });
+  t.regex(await expect(1, 'sync'), /^cannot build web: /m);
   await repository.push('Hang', { 'web/Dockerfile': dockerfile('sleep 100000') });
   t.regex(await expect(1, 'follow', '--timeout', '3s'), /took more than 3s/);
-  await repository.git('reset', '--hard', 'HEAD~2');
+  await repository.git('reset', '--hard', 'HEAD~3');
   await repository.push('Fix the build', { 'web/version': '3\n' });
   await expect(0, 'follow', '--timeout', '10m');
+  t.regex(await expect(0, 'status'), new RegExp(`^${broken} +failed .* Break the build$`, 'm'));
+  t.regex(await expect(0, 'logs', broken), /^Building web$.*^no such package$/ms);
   t.regex(await rows('bind/rows'), /^1 2( 2)+ 3$/);
 });
 
@@ -207,14 +213,19 @@ test.serial(
     const url = `https://${site.server.address}/theme.git`;
     writeFileSync(
       join(repository.clone, '.gitmodules'),
-      `[submodule "theme"]\npath = theme\nurl = ${url}\n`,
+      `[submodule "theme"]\npath = web/theme\nurl = ${url}\n`,
     );
     await repository.git('add', '.gitmodules');
-    await repository.git('update-index', '--add', '--cacheinfo', `160000,${'1'.repeat(40)},theme`);
+    await repository.git(
+      'update-index',
+      '--add',
+      '--cacheinfo',
+      `160000,${'1'.repeat(40)},web/theme`,
+    );
     await repository.pushIndex('Add a theme');
     t.regex(
       await expect(1, 'sync'),
-      /cannot download the submodule theme: .*A private submodule must be on/,
+      /cannot download the submodule web\/theme: .*A private submodule must be on/,
     );
     await undo();
 
@@ -285,7 +296,8 @@ test.serial('an unrelated commit restarts nothing, even on another manager', asy
   await cluster.giveRole(site.manager, 'demote', builder.name);
   await cluster.worker(builder);
   const hash = await repository.push('Change the notes', { NOTES: 'b' });
-  t.regex(await expect(0, 'sync'), /The inputs of \S+ have not changed/);
+  await expect(0, 'sync');
+  t.regex(await expect(0, 'logs'), /The inputs of \S+ have not changed/);
   t.deepEqual(await site.releasesOf('shop', hash), []);
   t.deepEqual([(await webTask())?.ID, await jobs()], [before?.ID, ran]);
   t.is(await rows('orders/migrations'), migrations);

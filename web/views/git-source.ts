@@ -8,6 +8,7 @@ import { cluster } from '../io/api.ts';
 import { stackDeniedReason } from '../permissions.ts';
 import { Details } from './details.ts';
 import { checkField, Form } from './form.ts';
+import { GitHistory } from './git-history.ts';
 import { ActionButton, ageText, type ViewContext } from './parts.ts';
 import { outdatedText, usePolled } from './use-polled.ts';
 
@@ -94,6 +95,11 @@ export function GitSource({ stack, shared: { session, confirm }, tab, show, clos
         name: 'log',
         label: 'Log',
         draw: () => h('pre', { class: 'git-text', 'aria-label': 'log', tabIndex: 0 }, log),
+      },
+      {
+        name: 'earlier',
+        label: 'Earlier commits',
+        draw: () => h(GitHistory, { path, commits: source.Earlier ?? [], deniedReason }),
       },
     ],
   });

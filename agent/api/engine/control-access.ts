@@ -134,7 +134,7 @@ function withRpcErrors(client: ControlClient, by: Reads | undefined): ControlCli
     listServerLoss: (request, signal) => client.listServerLoss(request, signal).catch(raise),
     listReleases: (request, signal) => client.listReleases(request, signal).catch(raise),
     checkDeployment: (request, signal) => client.checkDeployment(request, signal).catch(raise),
-    listGitSources: (stack, signal) => client.listGitSources(stack, signal).catch(raise),
+    listGitSources: (request, signal) => client.listGitSources(request, signal).catch(raise),
     changeGitSource: (request, signal) => client.changeGitSource(request, signal).catch(raise),
     cancelRelease: (stack, signal) => client.cancelRelease(stack, signal).catch(raise),
     pruneReleases: (request, signal) => client.pruneReleases(request, signal).catch(raise),

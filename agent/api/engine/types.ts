@@ -37,6 +37,7 @@ import type { Host, VolumeUsers } from '../../../shared/gen/shoal/v1/dispatcher.
 import type {
   ChangeGitSourceRequest,
   ChangeGitSourceResponse,
+  ListGitSourcesRequest,
   ListGitSourcesResponse,
 } from '../../../shared/gen/shoal/v1/git.ts';
 import type {
@@ -374,7 +375,10 @@ export interface ControlClient {
     request: CheckDeploymentRequest,
     signal?: AbortSignal,
   ): Promise<CheckDeploymentResponse>;
-  listGitSources(stack: string, signal?: AbortSignal): Promise<ListGitSourcesResponse>;
+  listGitSources(
+    request: ListGitSourcesRequest,
+    signal?: AbortSignal,
+  ): Promise<ListGitSourcesResponse>;
   changeGitSource(
     request: ChangeGitSourceRequest,
     signal?: AbortSignal,

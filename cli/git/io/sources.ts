@@ -1,6 +1,6 @@
 // Reads, changes and watches the branch that a stack follows.
 
-import type { GitSourceJson } from '../../../shared/docker/api/git.ts';
+import type { GitCommitJson, GitSourceJson } from '../../../shared/docker/api/git.ts';
 import { commitName, isSettled, shortCommit, sourceSummary } from '../../../shared/git/text.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -17,6 +17,23 @@ export function listSources(engine: Engine): Promise<GitSourceJson[]> {
 
 export function readSource(engine: Engine, stack: string): Promise<GitSourceJson> {
   return engine.get<GitSourceJson>(gitPath(stack));
+}
+
+/** Returns the branch of a stack, and the recent commit whose hash starts with `start`, with its log. */
+export async function readCommit(
+  engine: Engine,
+  stack: string,
+  start: string,
+): Promise<Readonly<{ source: GitSourceJson; commit: GitCommitJson }>> {
+  const source = await engine.get<GitSourceJson>(`${gitPath(stack)}?commit=${start}`);
+  const [commit, other] = [source.Commit ?? [], source.Earlier ?? []]
+    .flat()
+    .filter(({ Hash }) => Hash.startsWith(start));
+  if (other !== undefined) throw new Error(`several commits start with ${start}: add more digits`);
+  if (commit !== undefined) return { source, commit };
+  throw new Error(
+    `commit ${start} has no log: "shoal git status --stack ${stack}" lists the commits that have one`,
+  );
 }
 
 /** Sends a request that does no harm if a lost response causes it to be sent again. */

@@ -1,6 +1,6 @@
 import { approvalBody, followBody, hostKeyBody } from '../../../agent/api/engine/json/git.ts';
 import { NO_CONTENT, returns, type Section } from './operation.ts';
-import { array, fromCodec, ref } from './schema.ts';
+import { array, fromCodec, ref, string } from './schema.ts';
 import { CHANGES, READS } from './services.ts';
 
 const SOURCE = returns('The followed branch.', ref('GitSource'));
@@ -22,12 +22,17 @@ export const GIT: Section = {
       description: 'Have a user confirm the fingerprint before you send the key back.',
       role: 'admin',
       body: { schema: fromCodec(hostKeyBody, { URL: 'The URL of a repository.' }) },
-      responses: returns('The key that the server presents to this manager.', ref('HostKey')),
+      responses: returns('The keys that the server presents to this manager.', ref('HostKey')),
     },
     'GET /stacks/{name}/git': {
       id: 'GitInspect',
       summary: 'Get the branch of a stack, and the state of its newest commit',
       ...READS,
+      query: {
+        'commit?': string(
+          'The start of a hash. The matching commits in `Earlier` include their `Log`.',
+        ),
+      },
       responses: SOURCE,
     },
     'POST /stacks/{name}/git': {

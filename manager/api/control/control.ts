@@ -120,6 +120,7 @@ const OPT_IN_KINDS: ReadonlySet<string> = new Set([
   'release',
   'releaseSpec',
   'gitSource',
+  'gitLog',
 ]);
 /**
  * Number of filtered-out changes after which a watch sends an empty message with the current index. The number is 1/16

@@ -9,6 +9,7 @@ import { attemptOf } from '../../../shared/git/caller.ts';
 import { removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { precondition } from '../errors.ts';
+import { logRemovals } from './git-logs.ts';
 
 export const commitState = ({ state }: GitCommit) => state as CommitState;
 
@@ -17,7 +18,9 @@ export function sourceActions(source: GitSource): StoreAction[] {
 }
 
 export function unfollowActions(view: ReadView, stack: string): StoreAction[] {
-  return view.get('gitSource', stack) ? [removeAction('gitSource', stack)] : [];
+  return view.get('gitSource', stack)
+    ? [removeAction('gitSource', stack), ...logRemovals(view, stack)]
+    : [];
 }
 
 /** Returns the source whose current attempt has this id. Throws ShoalError `unauthenticated` if the attempt was revoked. */

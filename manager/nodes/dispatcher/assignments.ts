@@ -297,6 +297,7 @@ export class AssignmentIndex implements TopicContent {
       case 'release':
       case 'releaseSpec':
       case 'gitSource':
+      case 'gitLog':
         break; // Only managers use these store tables, so nodes receive nothing.
       default:
         unreachable(change);

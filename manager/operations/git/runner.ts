@@ -10,6 +10,7 @@ import type { NodeGet } from '../../../shared/volumes/node-report.ts';
 import type { Control } from '../../api/control/control.ts';
 import type { LeaderDeps } from '../../model/loop/loop.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
+import { logActions } from '../../model/services/git-logs.ts';
 import { sourceActions, unfollowActions } from '../../model/services/git-sources.ts';
 import { stateOf } from '../../model/services/releases.ts';
 import { valuesRevision } from '../../model/services/stack-values.ts';
@@ -20,7 +21,8 @@ import { historyOf, servicesOf } from '../releases/history.ts';
 import { deployOn, pollOn } from './node-calls.ts';
 import { obstacleOf, releaseProgress } from './observe.ts';
 import { appendLog, storedOutcome } from './output.ts';
-import { type Facts, type Poll, type Run, step } from './step.ts';
+import { pollIntervals } from './pace.ts';
+import { type Facts, type Poll, type Run, step, withResults } from './step.ts';
 
 export type GitDeps = LeaderDeps &
   Readonly<{
@@ -29,14 +31,15 @@ export type GitDeps = LeaderDeps &
     getFromNode: NodeGet;
   }>;
 
-const POLL_MS = 30_000;
-/** The loop runs at this interval while a stack follows a branch. It is also the minimum time between two writes of a log. */
+/** The loop runs at least at this interval while a stack follows a branch. It is also the minimum time between two writes of a log. */
 const TICK_MS = 2_000;
 const CONCURRENT_POLLS = 4;
 
 /** What this leader knows about a followed branch besides its record. */
 type Follower = {
   polledAtMs: number;
+  /** When a poll has last failed to reach the server. */
+  outageAtMs: number;
   isPolling: boolean;
   /** `target` is what the poll has read, because the settings can change in the meantime. */
   poll: (Poll & Readonly<{ target: unknown }>) | undefined;
@@ -80,16 +83,22 @@ class GitLoop {
           ...this.#followers.keys(),
           ...[...store.all('gitSource')].map(({ id }) => id),
         ];
-        for (const stack of new Set(stacks)) {
-          await this.#advance(stack).catch((error: unknown) => {
-            hasFailed = true;
-            if (!this.#signal.aborted)
-              log.warn('cannot advance a deployment from Git', { stack, error: messageOf(error) });
-          });
+        const report = (error: unknown, stack?: string) => {
+          hasFailed = true;
+          if (!this.#signal.aborted)
+            log.warn('cannot advance a deployment from Git', { stack, error: messageOf(error) });
+        };
+        for (const stack of new Set(stacks))
+          await this.#advance(stack).catch((error: unknown) => report(error, stack));
+        let waitMs = TICK_MS;
+        try {
+          waitMs = this.#startPolls();
+        } catch (error) {
+          report(error);
         }
         if (hasFailed) await sleepOrAbort(clock, TICK_MS, this.#signal);
         const timer =
-          this.#followers.size > 0 ? clock.after(TICK_MS, () => this.#wake.notify()) : undefined;
+          this.#followers.size > 0 ? clock.after(waitMs, () => this.#wake.notify()) : undefined;
         await this.#wake.wait(this.#signal);
         timer?.cancel();
       }
@@ -105,18 +114,22 @@ class GitLoop {
     const { poll } = follower;
     const decide = () => {
       const source = store.get('gitSource', stack);
-      const next = source && step(source, this.#facts(source, follower, poll));
-      return { source, next, isChange: !sameValue(source, next) };
+      if (source === undefined) return { actions: [] };
+      const facts = this.#facts(source, follower, poll);
+      const next = step(source, facts);
+      if (next === undefined) return { actions: unfollowActions(store, stack) };
+      const actions = [
+        ...(sameValue(source, next) ? [] : sourceActions(next)),
+        ...logActions(store, stack, withResults(source, facts).commit),
+      ];
+      return { source, next, actions };
     };
-    if (decide().isChange) {
+    if (decide().actions.length > 0) {
       // Under the lock, no write of this loop makes a release or a user's request fail with a version conflict.
       await control.exclusively(async ({ writer }) => {
-        const { source, next, isChange } = decide();
-        if (!isChange) return;
-        await writer.write(
-          next ? sourceActions(next) : unfollowActions(store, stack),
-          this.#signal,
-        );
+        const { source, next, actions } = decide();
+        if (actions.length === 0) return;
+        await writer.write(actions, this.#signal);
         if (next?.commit?.attempt && next.commit.attempt !== source?.commit?.attempt)
           this.#start(next, follower);
       }, this.#signal);
@@ -125,13 +138,12 @@ class GitLoop {
     const source = store.get('gitSource', stack);
     if (follower.run?.attempt !== source?.commit?.attempt) follower.stop?.abort();
     if (source === undefined) this.#followers.delete(stack);
-    else this.#pollIfDue(source, follower);
   }
 
   #followerOf(stack: string): Follower {
     const never = Number.NEGATIVE_INFINITY;
     const follower = this.#followers.get(stack) ?? {
-      ...{ polledAtMs: never, isPolling: false, poll: undefined },
+      ...{ polledAtMs: never, outageAtMs: never, isPolling: false, poll: undefined },
       ...{ run: undefined, stop: undefined, endedAtMs: never, log: [], loggedAtMs: never },
     };
     this.#followers.set(stack, follower);
@@ -169,18 +181,35 @@ class GitLoop {
     };
   }
 
-  #pollIfDue(source: GitSource, follower: Follower): void {
-    const { store, clock, getFromNode } = this.#deps;
+  /** Starts the polls that are due, and returns the time until the next round. */
+  #startPolls(): number {
+    const { store, clock } = this.#deps;
+    if (isDrill(store)) return TICK_MS;
     const nowMs = clock.monotonicMs();
-    const isDue =
-      source.syncsRequested > source.syncsDone || nowMs >= follower.polledAtMs + POLL_MS;
-    if (!isDue || follower.isPolling || follower.poll || source.paused !== '' || isDrill(store))
-      return;
+    const branches = [...this.#followers].flatMap(([stack, follower]) => {
+      const source = store.get('gitSource', stack);
+      return source ? { source, follower, sinceOutageMs: nowMs - follower.outageAtMs } : [];
+    });
+    const intervals = pollIntervals(branches, clock.now());
+    let waitMs = TICK_MS;
+    for (const { source, follower } of branches) {
+      const intervalMs = intervals.get(source.id);
+      if (intervalMs === undefined || follower.isPolling || follower.poll) continue;
+      const dueInMs = follower.polledAtMs + intervalMs - nowMs;
+      if (dueInMs <= 0 || source.syncsRequested > source.syncsDone) this.#poll(source, follower);
+      else waitMs = Math.min(waitMs, Math.ceil(dueInMs));
+    }
+    return waitMs;
+  }
+
+  #poll(source: GitSource, follower: Follower): void {
+    const { clock, getFromNode } = this.#deps;
     const node = this.#ownNode();
     follower.isPolling = true;
-    follower.polledAtMs = nowMs;
+    follower.polledAtMs = clock.monotonicMs();
     this.#track(async () => {
       const result = await this.#polls.run(() => pollOn(getFromNode, node, source, this.#signal));
+      if (result.kind === 'unreachable') follower.outageAtMs = clock.monotonicMs();
       follower.poll = { syncs: source.syncsRequested, result, target: targetOf(source) };
       follower.isPolling = false;
     });

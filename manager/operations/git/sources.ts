@@ -25,6 +25,7 @@ import type { Control } from '../../api/control/control.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { checkPermission, nameless } from '../../api/control/permissions/method-permissions.ts';
 import { invalid, precondition } from '../../model/errors.ts';
+import { logsOf } from '../../model/services/git-logs.ts';
 import {
   pausedSource,
   sourceActions,
@@ -54,15 +55,21 @@ export class GitSources {
   }
 
   async list(
-    { stack }: ListGitSourcesRequest,
+    { stack, commit: wanted }: ListGitSourcesRequest,
     signal?: AbortSignal,
   ): Promise<ListGitSourcesResponse> {
     const { store, consensus } = this.#deps;
     await consensus.readBarrier(signal);
+    const withOutput = stack !== '' && can(this.#caller, 'change', subject(stack));
     const sources = [...store.sorted('gitSource')]
       .filter(({ id }) => (stack === '' || id === stack) && can(this.#caller, 'read', subject(id)))
-      .map((one) => shown(one, stack !== '' && can(this.#caller, 'change', subject(stack))));
-    return { sources };
+      .map((one) => shown(one, withOutput));
+    const isLogShown = (hash: string) => withOutput && wanted !== '' && hash.startsWith(wanted);
+    const [source] = sources;
+    const earlier = (source ? logsOf(store, stack) : [])
+      .flatMap(({ commit }) => (commit && commit.hash !== source?.commit?.hash ? commit : []))
+      .map((commit) => (isLogShown(commit.hash) ? commit : { ...commit, log: [] }));
+    return { sources, earlier };
   }
 
   async change(

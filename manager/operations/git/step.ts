@@ -52,11 +52,16 @@ const RETRY_PAUSES = { firstMs: 15_000, lastMs: 120_000 };
 export function step(source: GitSource, facts: Facts): GitSource | undefined {
   if (source.hasDeployed && facts.isStackAbsent) return undefined;
   const isSynced = facts.poll?.result.kind === 'found' && facts.poll.syncs > source.syncsDone;
-  const observed = withRelease(withRun(withPoll(source, facts), facts), facts);
+  const observed = withResults(source, facts);
   if (source.paused !== '') return observed;
   // A failure that is new in this step is the answer to the request.
   const repeats = isSynced && observed.commit?.state === source.commit?.state;
   return started(queued(observed, facts, repeats), facts);
+}
+
+/** Returns the first half of a step, in which the commit has its final log and has not been replaced by a newer one. */
+export function withResults(source: GitSource, facts: Facts): GitSource {
+  return withRelease(withRun(withPoll(source, facts), facts), facts);
 }
 
 function withPoll(source: GitSource, { poll, nowMs }: Facts): GitSource {

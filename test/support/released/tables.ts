@@ -275,4 +275,5 @@ export const TABLES: Readonly<Record<TableName, Evidence>> = {
       byId(fixture.list('/git'), [...store.all('gitSource')].map(gitSourceJson), 'Stack'),
     computed: /\/Log: \[\] became/,
   },
+  gitLog: { since: 'unreleased', compare: () => byId([], []) },
 };

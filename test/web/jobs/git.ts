@@ -1,3 +1,4 @@
+import { logActions } from '../../../manager/model/services/git-logs.ts';
 import { sourceActions } from '../../../manager/model/services/git-sources.ts';
 import { GitCommit } from '../../../shared/gen/shoal/v1/objects.ts';
 import { storeProblem } from '../../support/stored-problems.ts';
@@ -58,6 +59,23 @@ export const GIT_JOBS: readonly Job[] = [
       await form.getByRole('button', { name: 'Deploy' }).click();
       await dialog.getByText('commit 5d1e7f0 is queued').waitFor();
       t.like(source()?.commit?.approval, { keepData: true, allowDestructive: false });
+    },
+  },
+  {
+    title: 'read the log of an earlier commit',
+    async run({ t, host, engine, openOverview }) {
+      const settings = { URL: 'https://example.com/wiki.git', Branch: 'main' };
+      await engine.post('/stacks/wiki/git', settings);
+      t.teardown(() => engine.remove('/stacks/wiki/git'));
+      const commit = GitCommit.fromPartial({ hash: HASH, state: 'failed', log: ['exit code 3'] });
+      await host.writer.write(logActions(host.store, 'wiki', commit));
+      t.teardown(await storeProblem(host, 'git-waiting', { id: 'wiki', name: 'wiki' }, 'it waits'));
+      const page = await openOverview();
+      await page.getByRole('button', { name: 'Open the commit' }).click();
+      const dialog = opened(page, 'Git wiki');
+      await dialog.getByRole('button', { name: 'Earlier commits' }).click();
+      await dialog.getByLabel('log').getByText('exit code 3').waitFor();
+      t.is(await dialog.getByRole('combobox').inputValue(), HASH);
     },
   },
 ];

@@ -153,8 +153,8 @@ function controlClient(
       link.unary(ControlService.listReleases, request, read(signal)),
     checkDeployment: (request, signal) =>
       link.unary(ControlService.checkDeployment, request, read(signal)),
-    listGitSources: (stack, signal) =>
-      link.unary(ControlService.listGitSources, { stack }, read(signal)),
+    listGitSources: (request, signal) =>
+      link.unary(ControlService.listGitSources, request, read(signal)),
     changeGitSource: (request, signal) =>
       link.unary(ControlService.changeGitSource, request, write(signal)),
     cancelRelease: (stack, signal) =>

@@ -75,7 +75,7 @@ export function gitSourceJson(source: GitSource): GitSourceJson {
   };
 }
 
-function commitJson(commit: GitCommit): GitCommitJson {
+export function commitJson(commit: GitCommit): GitCommitJson {
   return {
     Hash: commit.hash,
     Subject: commit.subject,

@@ -4,7 +4,7 @@ import { parseGitAddress } from '../../../../shared/git/address.ts';
 import { type Call, empty, HttpError, json, type Reply } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
-import { approvalBody, followBody, gitSourceJson, hostKeyBody } from '../json/git.ts';
+import { approvalBody, commitJson, followBody, gitSourceJson, hostKeyBody } from '../json/git.ts';
 
 type Deps = Pick<EngineDeps, 'access' | 'gitKeys'>;
 
@@ -12,7 +12,7 @@ type Deps = Pick<EngineDeps, 'access' | 'gitKeys'>;
 export function gitRoutes(deps: Deps): Route[] {
   const act = (value: string) => (call: Call) => change(deps, call, { $case: 'action', value });
   return [
-    ['GET /git', async (call) => json(await list(deps, call))],
+    ['GET /git', async (call) => json((await list(deps, call)).sources.map(gitSourceJson))],
     ['POST /git/host-key', (call) => hostKey(deps, call)],
     ['GET /stacks/{name}/git', (call) => inspect(deps, call)],
     ['POST /stacks/{name}/git', (call) => follow(deps, call)],
@@ -24,14 +24,16 @@ export function gitRoutes(deps: Deps): Route[] {
   ];
 }
 
-async function list({ access }: Deps, { caller, params, signal }: Call) {
-  const { sources } = await access.control(caller).listGitSources(params.name ?? '', signal);
-  return sources.map(gitSourceJson);
+function list({ access }: Deps, { caller, params, query, signal }: Call) {
+  const request = { stack: params.name ?? '', commit: query.get('commit') ?? '' };
+  return access.control(caller).listGitSources(request, signal);
 }
 
 async function inspect(deps: Deps, call: Call): Promise<Reply> {
-  const [source] = await list(deps, call);
-  if (source !== undefined) return json(source);
+  const { sources, earlier } = await list(deps, call);
+  const [source] = sources;
+  if (source !== undefined)
+    return json({ ...gitSourceJson(source), Earlier: earlier.map(commitJson) });
   throw new HttpError(
     404,
     `stack ${call.params.name} follows no Git branch: see "shoal git follow --help"`,

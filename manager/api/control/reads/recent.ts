@@ -21,6 +21,7 @@ const TABLES_WITHOUT_EVENTS: ReadonlySet<string> = new Set([
   'release',
   'releaseSpec',
   'gitSource',
+  'gitLog',
 ]);
 
 export type RecentChange = Readonly<{

@@ -46,6 +46,8 @@ export function redact(object: StoreObject): StoreObject {
       return { kind: { $case: 'credential', value: { ...kind.value, digest: Buffer.alloc(0) } } };
     case 'gitSource':
       return { kind: { $case: 'gitSource', value: { ...kind.value, credential: undefined } } };
+    case 'gitLog':
+      return { kind: { $case: 'gitLog', value: { ...kind.value, commit: undefined } } };
     case 'issuer':
       return { kind: { $case: 'issuer', value: withoutKey(kind.value) } };
     case 'certificate': {

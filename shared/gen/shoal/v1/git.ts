@@ -3,15 +3,19 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
-import { GitApproval, GitCredential, GitSettings, GitSource } from "./objects.ts";
+import { GitApproval, GitCommit, GitCredential, GitSettings, GitSource } from "./objects.ts";
 
 export interface ListGitSourcesRequest {
   /** Empty for all stacks, whose logs and plans are omitted. */
   stack: string;
+  /** Selects the earlier commits whose logs are returned, by the start of their hash. Empty for none. */
+  commit: string;
 }
 
 export interface ListGitSourcesResponse {
   sources: GitSource[];
+  /** The recent commits of `stack` before its newest one, newest first. */
+  earlier: GitCommit[];
 }
 
 export interface ChangeGitSourceRequest {
@@ -41,13 +45,16 @@ export interface ApproveCommit {
 }
 
 function createBaseListGitSourcesRequest(): ListGitSourcesRequest {
-  return { stack: "" };
+  return { stack: "", commit: "" };
 }
 
 export const ListGitSourcesRequest: MessageFns<ListGitSourcesRequest> = {
   encode(message: ListGitSourcesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.stack !== "") {
       writer.uint32(10).string(message.stack);
+    }
+    if (message.commit !== "") {
+      writer.uint32(18).string(message.commit);
     }
     return writer;
   },
@@ -73,6 +80,14 @@ export const ListGitSourcesRequest: MessageFns<ListGitSourcesRequest> = {
             message.stack = reader.string();
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.commit = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -91,18 +106,22 @@ export const ListGitSourcesRequest: MessageFns<ListGitSourcesRequest> = {
   fromPartial(object: DeepPartial<ListGitSourcesRequest>): ListGitSourcesRequest {
     const message = createBaseListGitSourcesRequest();
     message.stack = object.stack ?? "";
+    message.commit = object.commit ?? "";
     return message;
   },
 };
 
 function createBaseListGitSourcesResponse(): ListGitSourcesResponse {
-  return { sources: [] };
+  return { sources: [], earlier: [] };
 }
 
 export const ListGitSourcesResponse: MessageFns<ListGitSourcesResponse> = {
   encode(message: ListGitSourcesResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.sources) {
       GitSource.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.earlier) {
+      GitCommit.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -128,6 +147,14 @@ export const ListGitSourcesResponse: MessageFns<ListGitSourcesResponse> = {
             message.sources.push(GitSource.decode(reader, reader.uint32()));
             continue;
           }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.earlier.push(GitCommit.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -146,6 +173,7 @@ export const ListGitSourcesResponse: MessageFns<ListGitSourcesResponse> = {
   fromPartial(object: DeepPartial<ListGitSourcesResponse>): ListGitSourcesResponse {
     const message = createBaseListGitSourcesResponse();
     message.sources = object.sources?.map((e) => GitSource.fromPartial(e)) || [];
+    message.earlier = object.earlier?.map((e) => GitCommit.fromPartial(e)) || [];
     return message;
   },
 };

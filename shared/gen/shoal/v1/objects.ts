@@ -2688,6 +2688,15 @@ export interface GitCommit_ImagesEntry {
   value: string;
 }
 
+/** The last attempt to deploy a recent commit. It is separate from `GitSource`, which is rewritten while a log grows. */
+export interface GitLog {
+  /** STACK/HASH. */
+  id: string;
+  meta: Meta | undefined;
+  stack: string;
+  commit: GitCommit | undefined;
+}
+
 export interface GitQuestion {
   /** Identifies the finding in a later plan of the same commit. */
   key: string;
@@ -3046,6 +3055,7 @@ export interface StoreObject {
     | { $case: "release"; value: Release }
     | { $case: "releaseSpec"; value: ReleaseSpec }
     | { $case: "gitSource"; value: GitSource }
+    | { $case: "gitLog"; value: GitLog }
     | undefined;
 }
 
@@ -23714,6 +23724,99 @@ export const GitCommit_ImagesEntry: MessageFns<GitCommit_ImagesEntry> = {
   },
 };
 
+function createBaseGitLog(): GitLog {
+  return { id: "", meta: undefined, stack: "", commit: undefined };
+}
+
+export const GitLog: MessageFns<GitLog> = {
+  encode(message: GitLog, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.meta !== undefined) {
+      Meta.encode(message.meta, writer.uint32(18).fork()).join();
+    }
+    if (message.stack !== "") {
+      writer.uint32(26).string(message.stack);
+    }
+    if (message.commit !== undefined) {
+      GitCommit.encode(message.commit, writer.uint32(34).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GitLog {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGitLog();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.meta = Meta.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stack = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.commit = GitCommit.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<GitLog>): GitLog {
+    return GitLog.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<GitLog>): GitLog {
+    const message = createBaseGitLog();
+    message.id = object.id ?? "";
+    message.meta = (object.meta !== undefined && object.meta !== null) ? Meta.fromPartial(object.meta) : undefined;
+    message.stack = object.stack ?? "";
+    message.commit = (object.commit !== undefined && object.commit !== null)
+      ? GitCommit.fromPartial(object.commit)
+      : undefined;
+    return message;
+  },
+};
+
 function createBaseGitQuestion(): GitQuestion {
   return { key: "", text: "", isDestructive: false };
 }
@@ -26813,6 +26916,9 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "gitSource":
         GitSource.encode(message.kind.value, writer.uint32(482).fork()).join();
         break;
+      case "gitLog":
+        GitLog.encode(message.kind.value, writer.uint32(522).fork()).join();
+        break;
     }
     return writer;
   },
@@ -26990,6 +27096,14 @@ export const StoreObject: MessageFns<StoreObject> = {
             message.kind = { $case: "gitSource", value: GitSource.decode(reader, reader.uint32()) };
             continue;
           }
+          case 65: {
+            if (tag !== 522) {
+              break;
+            }
+
+            message.kind = { $case: "gitLog", value: GitLog.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -27125,6 +27239,12 @@ export const StoreObject: MessageFns<StoreObject> = {
       case "gitSource": {
         if (object.kind?.value !== undefined && object.kind?.value !== null) {
           message.kind = { $case: "gitSource", value: GitSource.fromPartial(object.kind.value) };
+        }
+        break;
+      }
+      case "gitLog": {
+        if (object.kind?.value !== undefined && object.kind?.value !== null) {
+          message.kind = { $case: "gitLog", value: GitLog.fromPartial(object.kind.value) };
         }
         break;
       }

@@ -89,11 +89,42 @@ for (const seed of seeds(12)) {
 test('a push is deployed without a request, and an unchanged branch writes nothing', async (t) => {
   const git = await GitFixture.start();
   const [version, polls] = [git.source?.meta?.version, git.polls];
-  await git.world.run(95_000);
-  t.deepEqual([git.source?.meta?.version, git.polls - polls], [version, 3]);
+  await git.world.run(31_000);
+  t.deepEqual([git.source?.meta?.version, git.polls - polls >= 10], [version, true]);
   const hash = git.push({ image: 'web:1' });
-  await git.world.run(40_000);
-  t.is(git.source?.deployedCommit, hash);
+  await git.world.run(3_100);
+  t.is(git.source?.commit?.hash, hash);
+  await git.until('deployed');
+  await git.world.run(3_600_000);
+  const idlePolls = git.polls;
+  await git.world.run(90_000);
+  t.is(git.polls - idlePolls, 3);
+});
+
+test('the last ten commits keep their logs, for operators, until the stack stops following', async (t) => {
+  const git = await GitFixture.start();
+  const earlier = async (commit: string, caller = OPERATOR) =>
+    (await git.call((api) => api.list({ stack: STACK, commit }), caller)).earlier;
+  // Each push arrives during the previous attempt, so one step ends that attempt and replaces its commit.
+  git.buildMs = 35_000;
+  const hashes: string[] = [];
+  for (let count = 1; count <= 11; count++) {
+    hashes.unshift(git.push({ image: '', outcome: { kind: 'failed', message: `error ${count}` } }));
+    await git.world.run(5_000);
+    await git.until('deploying');
+  }
+  await git.until('failed');
+  git.world.changeLeader();
+  const [, previous = ''] = hashes;
+  const kept = await earlier(previous.slice(0, 7));
+  t.deepEqual(
+    kept.map(({ hash }) => hash),
+    hashes.slice(1, 10),
+  );
+  t.like(kept, [{ state: 'failed', message: 'error 10', log: ['Building'] }, { log: [] }]);
+  t.deepEqual((await earlier(previous, { ...OPERATOR, role: 'viewer' }))[0]?.log, []);
+  await git.change('unfollow');
+  t.is(git.world.store.count('gitLog'), 0);
 });
 
 test('an outage raises a problem after five minutes, and polling resumes', async (t) => {
@@ -242,7 +273,7 @@ test('only an administrator sets the URL, and nobody reads the token', async (t)
   const viewer = { ...OPERATOR, role: 'viewer' } as const;
   const outsider = { ...OPERATOR, scope: [{ prefixes: ['blog_'], labels: [] }] };
   const list = async (caller: Caller) =>
-    (await git.call((api) => api.list({ stack: STACK }), caller)).sources;
+    (await git.call((api) => api.list({ stack: STACK, commit: '' }), caller)).sources;
   await t.throwsAsync(git.change(follow, OPERATOR), { code: 'permission-denied' });
   for (const caller of [viewer, outsider])
     await t.throwsAsync(git.change('sync', caller), { code: 'permission-denied' });
