@@ -12,6 +12,7 @@ import { calls } from './clients/calls.ts';
 import { clients } from './clients/scenario.ts';
 import { FAULTS } from './faults.ts';
 import { loss, VICTIMS } from './loss.ts';
+import { push } from './push.ts';
 import { lineOf, tableOf } from './report.ts';
 import type { Options, Result, Scenario } from './scenario.ts';
 import { timeline } from './timeline.ts';
@@ -26,6 +27,7 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
   calls,
   uploads,
   timeline,
+  push,
 };
 /** The argument that selects this checkout. */
 const OWN = 'this';
