@@ -1,6 +1,6 @@
 // Operators without the hosts permission can build and upload images. Everything that they store belongs to an owner,
 // which is derived from their scope. An owner's images have names that no other owner and no registry can have.
-import { OWNERS_DOMAIN } from '../../shared/access/io/image-owner.ts';
+import { OWNERS_DOMAIN } from '../../shared/access/owned-images.ts';
 import { parseReference } from '../../shared/docker/reference.ts';
 import { ShoalError } from '../../shared/errors.ts';
 import type { NewNames } from './types.ts';

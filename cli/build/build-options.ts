@@ -61,6 +61,8 @@ export type BuildOptions = Readonly<{
   ssh: readonly string[];
   /** The values of `docker build --allow`. The cluster's builder does not need them. */
   entitlements: readonly string[];
+  /** Selects the files, by their real paths, that get the modes of their Git commit instead of their own. */
+  isCommitted?: (path: string) => boolean;
 }>;
 
 export function buildOptions(

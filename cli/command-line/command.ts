@@ -84,6 +84,8 @@ export type Command<F extends Flags = Flags> = Readonly<{
   waitsWith?: string;
   /** When the command can use another manager of its context. The default is `any-time` if it waits, else `at-start`. */
   failover?: Failover;
+  /** Set for the command whose `--environment` can name a new environment, also outside a project. */
+  addsEnvironment?: true;
   examples: readonly string[];
   /** The commands whose names continue this one's, such as `env set`. Only a command outside a group can have them. */
   subcommands?: readonly Command[];

@@ -39,13 +39,15 @@ async function awaitResult(engine: Engine, source: GitSourceJson, detach = false
 const follow = command({
   name: 'follow',
   about:
-    'Follow a Git branch, and deploy each new commit automatically. If you omit the URL, the command changes the settings for the branch that the stack already follows. Requires the admin role',
+    'Follow a Git branch, and deploy each new commit automatically. If you omit the URL, the command changes the settings for the branch that the stack already follows. For a second branch, it offers a new environment. Requires the admin role',
   takes: '[URL]',
   flags: FOLLOW_FLAGS,
+  addsEnvironment: true,
   waits: true,
   examples: [
     'shoal git follow git@example.com:team/shop.git --branch main',
     'shoal git follow https://example.com/team/shop.git --token-file token.txt',
+    'shoal git follow --branch staging --environment staging',
     'shoal git follow --timeout 30m',
   ],
   run: ({ engine, flags, rest }) =>

@@ -47,9 +47,22 @@ export function environmentOfFile(file: string): string | undefined {
 /** Suffixes of file names that have another meaning. */
 const NO_ENVIRONMENTS = ['override', 'example', 'sample', 'template'];
 
+export const isEnvironmentName = (name: string): boolean =>
+  environmentOfFile(variablesFileOf(name)) === name;
+
+/** No file of the project names the environment. */
+export class UnknownEnvironmentError extends UsageError {
+  /** Whether the project has an environment with a similar name. */
+  readonly isSimilar: boolean;
+  constructor(message: string, isSimilar: boolean) {
+    super(message);
+    this.isSimilar = isSimilar;
+  }
+}
+
 /** Throws a UsageError unless `name` is one of the project's environments. A typo would otherwise create a stack. */
 export function requireEnvironment(name: string, known: readonly string[]): void {
-  if (environmentOfFile(variablesFileOf(name)) !== name) {
+  if (!isEnvironmentName(name)) {
     throw new UsageError(
       `invalid --environment "${name}": use lowercase letters, digits, "-" and "_", and none of the names ${NO_ENVIRONMENTS.join(', ')}`,
     );
@@ -57,8 +70,9 @@ export function requireEnvironment(name: string, known: readonly string[]): void
   if (known.includes(name)) return;
   const similar = nearest(name, known);
   const listed = known.length === 0 ? '' : ` The project has ${known.join(', ')}.`;
-  throw new UsageError(
+  throw new UnknownEnvironmentError(
     `environment "${name}" not found${similar === undefined ? '.' : `: did you mean "${similar}"?`}${listed} To add an environment, create compose.${name}.yaml or ${variablesFileOf(name)}`,
+    similar !== undefined,
   );
 }
 

@@ -4,6 +4,7 @@ import type { BuildPlace } from '../build/build-options.ts';
 import type { ServiceBuilder } from '../build/io/service-builder.ts';
 import type { WatchOptions } from '../service/io/service-watch.ts';
 import type { Consent } from './ask/review.ts';
+import type { BuildReuse } from './build/io/build-reuse.ts';
 import type { LoadedStack } from './load/load.ts';
 import type { StackChange } from './plan/change.ts';
 import type { FollowOptions } from './release/follow.ts';
@@ -12,6 +13,8 @@ import type { FollowOptions } from './release/follow.ts';
 type Unattended = Readonly<{
   /** Throws unless the builds can start. */
   beforeBuilds(loaded: LoadedStack): Promise<void>;
+  /** Collects the images that the next commit can keep. */
+  reuse: BuildReuse;
   /** Wraps the builder of the stack's images. */
   builder(build: ServiceBuilder, loaded: LoadedStack): ServiceBuilder;
   /** Throws unless the plan can be applied. It is called before anything but images is created. */

@@ -1,11 +1,13 @@
 // A rollback has nothing to load, build or upload. It shares the other steps with a deployment.
 
 import { compareSpecs } from '../../shared/project/edit/io/compare-specs.ts';
+import { pauseFindings } from '../../shared/project/plan/history.ts';
 import { refusedFindings } from '../../shared/project/plan/json-facts.ts';
 import { findingsJson } from '../../shared/project/plan/text.ts';
 import { previewRollback, type RollbackBody } from '../../shared/project/preview/io/rollback.ts';
 import { readPlan } from '../../shared/project/preview/read-plan.ts';
 import { type FileChoices, prepareBinds } from '../../shared/project/resolve/bind-conflicts.ts';
+import { followedBranch } from '../../shared/project/steps/release.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { repeat } from '../follow/io/repeat.ts';
 import { printLine, warn } from '../output/io/output.ts';
@@ -44,7 +46,7 @@ async function planAndAsk(
   }: Options,
 ): Promise<RollbackBody> {
   const body = { ...given, AllowDestructive: allowDestructive };
-  const { release, change, refusals, binds } = await repeat(
+  const { release, steps, change, refusals, binds } = await repeat(
     () => previewRollback(engine, stack, body, fileChoices),
     {
       signal: engine.signal,
@@ -52,7 +54,8 @@ async function planAndAsk(
   );
   for (const note of binds.notes) warn(note);
   const { facts, ...plan } = await readPlan(engine, change);
-  const findings = [...plan.findings, ...binds.findings];
+  const branch = steps.length > 0 ? await followedBranch(engine, stack) : undefined;
+  const findings = [...pauseFindings(branch, 'rollback'), ...plan.findings, ...binds.findings];
   const review = { stack, findings, isBrief: !reporting.isVerbose };
   if (refusals.length > 0) {
     printPlan(engine, review);

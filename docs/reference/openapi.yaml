@@ -9612,6 +9612,11 @@ components:
         DeployedCommit:
           description: The commit that the stack runs. Absent if it runs none, or if that is unknown.
           type: string
+        Images:
+          description: The images of the last deployed commit, by their builds' inputs. Absent for a caller who is not allowed to change the stack.
+          type: object
+          additionalProperties:
+            type: string
       required:
         - Stack
         - Settings

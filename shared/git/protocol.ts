@@ -10,6 +10,9 @@ export const GIT_DEPLOY_PATH = '/git/deploy';
 /** The hidden command of the client that deploys a checkout. Its arguments are the files of the job and of the outcome. */
 export const GIT_DEPLOY_COMMAND = '__git-deploy';
 
+/** Returns the path of the checkout in the client's container. No node has it, so a relative bind never becomes a path on a host. */
+export const checkoutPath = (stack: string): string => `/shoal-git/${stack}`;
+
 export type AccessFailureKind = 'denied' | 'host-key' | 'no-branch' | 'unreachable';
 
 export type PollResult =

@@ -142,6 +142,7 @@ export const SHARED_MOUNTS_LABEL = 'stack.shared-mounts';
 export const SINGLE_NODE_LABEL = 'stack.single-node';
 export const IMAGE_VOLUME_LABEL = 'stack.image-volume';
 export const IMAGE_PULLED_AT_LABEL = 'stack.image-pulled-at';
+export const BUILD_INPUTS_LABEL = 'stack.build-inputs';
 export const BINDS_LABEL = 'shoal.binds';
 export const STACK_VARIABLES_LABEL = 'shoal.stack-variables';
 export const STACK_VALUES_LABEL = 'shoal.stack-values';

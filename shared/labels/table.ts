@@ -602,6 +602,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       "Records when the service's image tag was last resolved to a digest. Only a service whose `pull_policy` is an interval, such as `daily`, has this label.",
   },
+  [names.BUILD_INPUTS_LABEL]: {
+    topic: 'internal',
+    objects: ['service'],
+    setBy: 'Shoal',
+    format: 'A hash',
+    description:
+      "Identifies the files and settings from which the service's image was built in a Git checkout, so that a deployment from Git can keep the image.",
+  },
   [names.STACK_VALUES_LABEL]: {
     topic: 'internal',
     objects: ['secret'],

@@ -2,7 +2,7 @@
 // devices, hard links or extended attributes.
 import { ShoalError } from '../errors.ts';
 import { parseJson } from '../json/fields.ts';
-import { arrayOf, isNumber, isString, objectWith } from '../json/shape.ts';
+import { arrayOf, isNumber, isString, objectWith, optional } from '../json/shape.ts';
 
 /** Maximum total size of the files of one bind. */
 export const MAX_SHIPPED_BYTES = 100 << 20;
@@ -25,6 +25,8 @@ export type ShippedEntry = Readonly<{
   mode: number;
   uid: number;
   gid: number;
+  /** Set for a file from a Git commit. In a volume, the node chooses its owner. */
+  isCommitted?: true;
   /** The content of a file, or the target of a link. */
   data: Uint8Array;
 }>;
@@ -48,6 +50,7 @@ const isIndex = arrayOf(
     mode: isNumber,
     uid: isNumber,
     gid: isNumber,
+    isCommitted: optional((value) => value === true),
     size: isNumber,
   }),
 );
@@ -98,10 +101,12 @@ export function decodeArchive(bytes: Uint8Array): ShippedEntry[] {
   let offset = HEADER_BYTES + header.getUint32(0);
   const index = parseJson(textOf(bytes.subarray(HEADER_BYTES, offset)));
   if (!isIndex(index)) throw invalid('its index is malformed');
-  const entries = (index as IndexEntry[]).map(({ path, type, mode, uid, gid, size }) => {
+  const entries = (index as IndexEntry[]).map((entry) => {
+    const { path, type, mode, uid, gid, isCommitted, size } = entry;
     if (!isUpTo(size, MAX_SHIPPED_BYTES)) throw invalid('its index is malformed');
     offset += size;
-    return { path, type, mode, uid, gid, data: bytes.subarray(offset - size, offset) };
+    const data = bytes.subarray(offset - size, offset);
+    return { path, type, mode, uid, gid, ...(isCommitted && { isCommitted }), data };
   });
   if (offset !== bytes.length) throw invalid('its size does not match its index');
   checkEntries(entries);

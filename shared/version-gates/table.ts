@@ -96,6 +96,16 @@ const TABLE = {
     detect: { config: (spec) => hasDeploymentsSetting({ spec }) },
     requiredInLog: false,
   },
+  'committed-files': {
+    title: 'shipped files that belong to the user of their service',
+    usage:
+      'Automatic. Until all nodes support the feature, files that Git tracks are shipped with the owners and modes of the checkout.',
+    since: '0.8.0',
+    // An older node would give the files of a writable bind to root.
+    detect: {},
+    requiredInLog: false,
+    requiresAllNodes: true,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

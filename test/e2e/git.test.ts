@@ -303,6 +303,49 @@ test.serial('an unrelated commit restarts nothing, even on another manager', asy
   t.is(await rows('orders/migrations'), migrations);
 });
 
+test.serial('a clone of the commit changes nothing, and its branch becomes staging', async (t) => {
+  const blog = await site.repository('blog');
+  await blog.push('Open the blog', {
+    'compose.yaml': `services:
+  web:
+    build: {context: web, args: [SHOAL_COMMIT]}
+    user: "1000"
+    command: [sh, -c, "date >>/data/log && touch /data/new /missing/new && exec sleep 1d"]
+    environment: [SHOAL_COMMIT]
+    volumes: [./data:/data, ./missing:/missing]
+    stop_grace_period: 0s
+    deploy: {update_config: {monitor: 1s}}
+`,
+    'web/Dockerfile': `FROM ${IMAGE}\nARG SHOAL_COMMIT\nRUN echo $SHOAL_COMMIT >/commit\n`,
+    'data/log': 'opened\n',
+  });
+  const hash = await blog.git('rev-parse', 'HEAD');
+  const inClone = async (...args: string[]) => {
+    const { code, text } = await site.shoalIn(blog.clone, ...args);
+    t.is(code, 0, text);
+    return text;
+  };
+  const url = `https://${site.server.address}/blog.git`;
+  const file = join(site.directory, 'token.txt');
+  writeFileSync(file, 'first-token\n');
+  await site.serveHttps('first-token');
+  await inClone('git', 'follow', url, '--token-file', file);
+  await blog.push('Add notes', { NOTES: 'a' });
+  await inClone('git', 'sync');
+  await inClone('deploy');
+  t.is((await site.get<unknown[]>('/stacks/blog/releases')).length, 1);
+  const script = 'cat /commit; echo $SHOAL_COMMIT; ls /missing';
+  t.is(await inClone('exec', 'web', 'sh', '-c', script), `${hash}\n${hash}\nnew\n`);
+
+  await blog.git('push', blog.bare, 'HEAD:refs/heads/staging');
+  const args = ['git', 'follow', url, '--branch', 'staging'];
+  const { code, text } = await site.shoalAgreeing(blog.clone, args, async () => undefined);
+  t.is(code, 0, text);
+  t.regex(text, /as the environment staging.*Stack blog-staging runs commit/s);
+  t.is((await site.source('blog')).Settings.Branch, 'main');
+  await inClone('stack', 'rm', 'blog', 'blog-staging');
+});
+
 test.serial('stack rm ends following, and the data keeps its generated password', async (t) => {
   const [before, orders] = [await password(), await rows('orders/rows')];
   t.is((await shoal('stack', 'rm', 'shop')).code, 0);

@@ -41,6 +41,10 @@ export class FakeRuntime implements Runtime {
     // The fake reads nothing from an image.
   }
 
+  async userOf() {
+    return { uid: 0, gid: 0 };
+  }
+
   add(config: ContainerConfig, state: Partial<Container['state']> = {}): void {
     this.containers.set(config.id, {
       config,

@@ -1,7 +1,8 @@
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
-import type { HostKeyJson } from '../../shared/docker/api/git.ts';
+import type { GitSourceJson, HostKeyJson } from '../../shared/docker/api/git.ts';
 import { parseGitAddress, repositoryName } from '../../shared/git/address.ts';
+import { environmentOfBranch, isRepointed } from '../../shared/git/environments.ts';
 import { HOSTS_WARNING } from '../../shared/git/text.ts';
 import { stackPath } from '../../shared/project/steps/release.ts';
 import { cluster } from '../io/api.ts';
@@ -10,13 +11,13 @@ import { checkField, Form, secretInput, useField } from './form.ts';
 
 type Props = Readonly<{
   /** The stacks that already follow a branch. */
-  taken: readonly string[];
+  sources: readonly GitSourceJson[];
   onFollowed: (stack: string) => void;
   close: () => void;
 }>;
 
 /** The form that starts to follow a branch. For SSH, a second step confirms the server's host key. */
-export function FollowForm({ taken, onFollowed, close }: Props) {
+export function FollowForm({ sources, onFollowed, close }: Props) {
   const [url, branch, path, name, token] = [
     useField(),
     useField('main'),
@@ -24,15 +25,24 @@ export function FollowForm({ taken, onFollowed, close }: Props) {
     useField(),
     useField(),
   ];
+  const chosen = useField();
   const [usesHosts, setUsesHosts] = useState(false);
   const [scanned, setScanned] = useState<HostKeyJson>();
   const address = url.value.trim();
   const isHttps = address.startsWith('https:');
-  const stack = name.value || repositoryName(path.value) || repositoryName(address);
+  const sourceOf = (wanted: string) => sources.find(({ Stack }) => Stack === wanted);
+  const project = repositoryName(path.value) || repositoryName(address);
+  const first = name.value === '' ? sourceOf(project) : undefined;
+  const isSecondBranch =
+    first?.Settings.URL === address && isRepointed(first, { URL: address, Branch: branch.value });
+  const environment = chosen.value || (isSecondBranch ? environmentOfBranch(branch.value) : '');
+  const stack = name.value || [project, environment].filter(Boolean).join('-');
+  const replaced = sourceOf(stack)?.Settings;
   const follow = async (HostKey = '') => {
     const settings = { URL: address, Branch: branch.value, Path: path.value, UseHosts: usesHosts };
     await cluster.post(`${stackPath(stack)}/git`, {
       ...settings,
+      Environment: environment,
       HostKey,
       Token: isHttps ? token.value : '',
     });
@@ -64,14 +74,18 @@ export function FollowForm({ taken, onFollowed, close }: Props) {
     return 'stays-open' as const;
   };
   const warnings = [
-    ...(taken.includes(stack) ? [`This replaces the Git settings of stack ${stack}.`] : []),
+    ...(replaced
+      ? [
+          `This replaces the Git settings of stack ${stack}, which follows the branch ${replaced.Branch} of ${replaced.URL}.`,
+        ]
+      : []),
     ...(usesHosts ? [`With host access, ${HOSTS_WARNING}.`] : []),
   ];
   return h(
     Form,
     {
       title: 'Follow a repository',
-      button: isHttps ? 'Follow' : 'Continue',
+      button: isHttps ? (replaced ? 'Replace' : 'Follow') : 'Continue',
       warnings,
       submit,
       close,
@@ -89,6 +103,7 @@ export function FollowForm({ taken, onFollowed, close }: Props) {
       ),
     field('Branch', h('input', { ...branch, required: true })),
     field('Directory', h('input', { ...path, placeholder: 'the root of the repository' })),
+    field('Environment', h('input', { ...chosen, placeholder: environment || 'none' })),
     field('Stack', h('input', { ...name, placeholder: stack })),
     checkField('Allow host access', usesHosts, setUsesHosts),
     h('p', { class: 'quiet' }, 'The cluster deploys the newest commit, and then each push.'),

@@ -57,7 +57,7 @@ export function StacksPage({ shared }: Readonly<{ shared: ViewContext }>) {
     h(Stacks, { shared, aside }),
     isFollowing &&
       h(FollowForm, {
-        taken: sources.map(({ Stack }) => Stack),
+        sources,
         onFollowed: open,
         close: () => setFollowing(false),
       }),

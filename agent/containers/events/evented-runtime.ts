@@ -12,6 +12,7 @@ export function eventedRuntime(runtime: Runtime, events: EventBus): Runtime {
     if (container !== undefined) events.publish(containerEvent(container.config, action, extra));
   };
   return {
+    userOf: (config) => runtime.userOf(config),
     prefetch: (image) => runtime.prefetch(image),
     async create(config, image, files, signal) {
       await runtime.create(config, image, files, signal);

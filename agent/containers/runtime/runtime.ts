@@ -45,6 +45,7 @@ import { ImageUserFiles } from './spec/io/user-files.ts';
 import { isSpecifiedAtStart } from './spec/namespaces.ts';
 import type { HostFacts } from './spec/spec.ts';
 import { SpecBuilder } from './spec/spec-builder.ts';
+import { resolveUser } from './spec/user.ts';
 import { StartSlots } from './start-slots.ts';
 import { Starter } from './starter.ts';
 import { LogHelper } from './streams/io/log-helper.ts';
@@ -304,6 +305,10 @@ export class ContainerdRuntime implements Runtime {
   prefetch({ chainId }: Image): void {
     // A failure is not cached, so `create` repeats the read and reports the error.
     void this.#users.get(chainId);
+  }
+
+  async userOf({ user, chainId }: ContainerConfig): ReturnType<Runtime['userOf']> {
+    return resolveUser(user, [], await this.#users.get(chainId));
   }
 
   async create(

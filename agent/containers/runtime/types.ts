@@ -511,6 +511,8 @@ export type ContainerStats = Readonly<{
 export interface Runtime {
   /** Begins to read what `create` needs of an image, so that this overlaps with the caller's other preparations. */
   prefetch(image: Image): void;
+  /** Resolves the user of a container that is yet to be created. Throws ShoalError `invalid-argument` for an unknown name. */
+  userOf(config: ContainerConfig): Promise<Readonly<{ uid: number; gid: number }>>;
   /**
    * Creates the container's record, snapshot and mounts without starting it. `files` is in the order of `config.files`.
    */

@@ -1,6 +1,13 @@
 // The record of what was shipped into a volume. Its lists have lines of the form `VALUE PATH`.
 
-import { arrayOf, isString, objectWith, optional } from '../../../shared/json/shape.ts';
+import {
+  arrayOf,
+  isBoolean,
+  isNumber,
+  isString,
+  objectWith,
+  optional,
+} from '../../../shared/json/shape.ts';
 import type { ShippedEntry } from '../../../shared/shipped/archive.ts';
 import { ABSENT, type Bases, type Merge, type Tree } from './merge.ts';
 
@@ -16,7 +23,14 @@ export type ShippedRecord = Readonly<{
   attributes?: readonly string[] | undefined;
   /** The data directories of databases. */
   databases?: readonly string[];
+  /** Whether the version has files from a Git commit. */
+  hasCommitted?: boolean;
+  /** The owner of those files, once a task that does not run as root has mounted them for writing. */
+  writer?: Writer | undefined;
 }>;
+
+/** The user of a task. `service` is empty for a `pre_start` step or a one-off command, whose user can differ from the service's. */
+export type Writer = Readonly<{ service: string; uid: number; gid: number }>;
 
 export type Attributes = Pick<ShippedEntry, 'mode' | 'uid' | 'gid'>;
 
@@ -28,6 +42,8 @@ export const isRecord = objectWith({
   bases: optional(isLines),
   attributes: optional(isLines),
   databases: optional(isLines),
+  hasCommitted: optional(isBoolean),
+  writer: optional(objectWith({ service: isString, uid: isNumber, gid: isNumber })),
 });
 
 export const pathOf = (line: string) => line.slice(line.indexOf(' ') + 1);

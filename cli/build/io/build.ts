@@ -13,7 +13,7 @@ import { warn } from '../../output/io/output.ts';
 import type { BuildOptions } from '../build-options.ts';
 import { type Dockerfile, dockerfileOf, secretContent } from './build-files.ts';
 import { type BuildLog, FULL_LOG } from './build-log.ts';
-import { contextFiles, contextTar } from './context-files.ts';
+import { contextTar, filesToSend } from './context-files.ts';
 import { uploadContext } from './context-upload.ts';
 import { UploadMeter } from './upload-meter.ts';
 
@@ -53,7 +53,7 @@ export async function buildOnCluster(
   const inputs = hasInputs(options) ? await uploadInputs(engine, options, meter) : undefined;
   const chunks = isRemoteContext(options.directory)
     ? { Index: [], Data: [] }
-    : await uploadContext(engine, () => contextFiles(options.directory, dockerfile), meter);
+    : await uploadContext(engine, () => filesToSend(options.directory, dockerfile, options), meter);
   if (chunks === undefined && inputs !== undefined) throw tooLarge(options.directory);
   if (chunks !== undefined) log.uploaded(meter.sentBytes);
   const { Reference, Also = [] } = await (chunks === undefined
@@ -80,7 +80,7 @@ async function uploadInputs(
   for (const [name, source] of Object.entries(options.contexts)) {
     const context = isRemoteContext(source)
       ? { URL: source }
-      : await uploadContext(engine, () => contextFiles(source), meter);
+      : await uploadContext(engine, () => filesToSend(source, undefined, options), meter);
     if (context === undefined) throw tooLarge(source);
     contexts.push([name, context]);
   }
@@ -117,8 +117,11 @@ function queryOf(options: BuildOptions, dockerfile: Dockerfile): URLSearchParams
   return query;
 }
 
-async function archiveOf({ directory }: BuildOptions, dockerfile: Dockerfile): Promise<Readable> {
-  return isRemoteContext(directory) ? Readable.from([]) : contextTar(directory, dockerfile);
+async function archiveOf(options: BuildOptions, dockerfile: Dockerfile): Promise<Readable> {
+  const { directory } = options;
+  return isRemoteContext(directory)
+    ? Readable.from([])
+    : contextTar(directory, dockerfile, options);
 }
 
 /** Sends a build request with the client's registry logins, and returns the result. */

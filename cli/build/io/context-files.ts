@@ -1,6 +1,14 @@
 // Lists and reads a build context. It uses synchronous calls, because the thread pool makes small files ten times slower.
 
-import { closeSync, lstatSync, openSync, readdirSync, readSync, type Stats } from 'node:fs';
+import {
+  closeSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readSync,
+  realpathSync,
+  type Stats,
+} from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -8,12 +16,16 @@ import { pipeline } from 'node:stream/promises';
 import { setImmediate } from 'node:timers/promises';
 import type { ContextEntry } from '../../../shared/docker/api/service-images.ts';
 import { decodeIgnoreFile, parseIgnore } from '../../../shared/docker/dockerignore.ts';
+import { committedMode } from '../../../shared/shipped/committed.ts';
 import { linkTargetOf, modeOf, slashed } from '../../files/io/local-system.ts';
 import { noteRead } from '../../files/io/read-observer.ts';
 import { tarOf } from '../../files/io/tar-entry.ts';
+import type { BuildOptions } from '../build-options.ts';
 import { checkContext, type Dockerfile } from './build-files.ts';
 
 export type ContextFile = Readonly<{ entry: ContextEntry; content: Iterable<Uint8Array> }>;
+
+type Modes = Pick<BuildOptions, 'isCommitted'>;
 
 const BLOCK_BYTES = 1 << 20;
 /** The longest time for which reading delays signals and the connection. */
@@ -28,8 +40,12 @@ type ContextFilter = Readonly<{
 }>;
 
 /** Packs a build context as `docker build` does. */
-export async function contextTar(directory: string, dockerfile?: Dockerfile): Promise<Readable> {
-  const files = await contextFiles(directory, dockerfile);
+export async function contextTar(
+  directory: string,
+  dockerfile?: Dockerfile,
+  modes: Modes = {},
+): Promise<Readable> {
+  const files = await filesToSend(directory, dockerfile, modes);
   return tarOf(async (tar) => {
     for (const { entry, content } of files) {
       const [name, type, mode, seconds, size, linkname] = entry;
@@ -38,6 +54,32 @@ export async function contextTar(directory: string, dockerfile?: Dockerfile): Pr
       else tar.entry({ ...header, ...(type === 'symlink' && { linkname }) });
     }
   });
+}
+
+/** Like `contextFiles`, with the modes that the build gets. */
+export async function filesToSend(
+  directory: string,
+  dockerfile: Dockerfile | undefined,
+  modes: Modes,
+): Promise<Iterable<ContextFile>> {
+  const files = await contextFiles(directory, dockerfile);
+  return Iterator.from(files).map(committedFile(directory, modes));
+}
+
+/** Returns a function that gives a file of a context the mode of its commit, so that the checkout's umask does not change the image. */
+export function committedFile(
+  directory: string,
+  { isCommitted }: Modes,
+): (file: ContextFile) => ContextFile {
+  let root: string | undefined;
+  return (file) => {
+    const [name, type, mode, ...rest] = file.entry;
+    if (isCommitted === undefined) return file;
+    root ??= realpathSync(directory);
+    if (!isCommitted(join(root, name))) return file;
+    const committed = committedMode(type === 'symlink' ? 'link' : type, mode);
+    return { ...file, entry: [name, type, committed, ...rest] };
+  };
 }
 
 let turnEndMs = 0;

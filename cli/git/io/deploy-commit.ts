@@ -11,7 +11,6 @@ import type {
   Outcome,
 } from '../../../shared/git/protocol.ts';
 import { shortCommit } from '../../../shared/git/text.ts';
-import { STACK_IMAGE_LABEL } from '../../../shared/labels/names.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { planLines } from '../../../shared/project/plan/text.ts';
 import { ImageLookups } from '../../../shared/project/resolve/image-lookups.ts';
@@ -25,11 +24,14 @@ import { type Mask, maskOf } from '../../../shared/text/mask.ts';
 import { FULL_LOG } from '../../build/io/build-log.ts';
 import type { ServiceBuilder } from '../../build/io/service-builder.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { useDownloadedCommit } from '../../files/io/checkout.ts';
 import { noteRead, observeReadsWith } from '../../files/io/read-observer.ts';
 import { engineFor } from '../../follow/io/engine-for.ts';
 import { OutageError } from '../../follow/io/follow.ts';
 import { completeHintsWith } from '../../output/io/output.ts';
+import { acceptEnvironment } from '../../project/io/locate.ts';
 import { destructiveRefusal } from '../../stack/ask/review.ts';
+import { BuildReuse } from '../../stack/build/io/build-reuse.ts';
 import { deploy } from '../../stack/deploy.ts';
 import type { ComposeBuild } from '../../stack/load/builds.ts';
 import type { DeployOptions } from '../../stack/options.ts';
@@ -37,7 +39,6 @@ import type { StackChange } from '../../stack/plan/change.ts';
 import { copyTrial } from '../../stack/plan/check.ts';
 import { reportingOf } from '../../stack/report/reporting.ts';
 import { isWorthRetrying, openQuestions, upgradedDatabases } from '../questions.ts';
-import { BuildReuse } from './build-reuse.ts';
 import { CheckoutGaps, listContexts } from './checkout-gaps.ts';
 
 const MAX_LINE_LENGTH = 65_536;
@@ -86,6 +87,8 @@ async function deployCommit(
   const { path, composeFiles, envFiles, profiles, environment, timeoutMs } = settings;
   noteRead(resolve(path));
   if (path !== '' && !existsSync(path)) throw new Error(`the commit has no directory ${path}`);
+  useDownloadedCommit(process.cwd(), job.hash);
+  if (environment !== '') acceptEnvironment(environment, stack);
   process.chdir(path || '.');
   const flags = {
     stack,
@@ -121,16 +124,12 @@ async function deployCommit(
         for (const { options } of builds) await listContexts(options).catch(() => undefined);
         requireComplete(gaps);
       },
-      builder(build, { specs, source, builds }) {
-        const running = new Set(specs.flatMap(({ Labels }) => Labels?.[STACK_IMAGE_LABEL] ?? []));
-        return reuse.around(
-          withMaskedLog(
-            withServiceNames(build, builds),
-            maskOf(Object.values(source.generation.drawn)),
-          ),
-          running,
-        );
-      },
+      reuse,
+      builder: (build, { source, builds }) =>
+        withMaskedLog(
+          withServiceNames(build, builds),
+          maskOf(Object.values(source.generation.drawn)),
+        ),
       async review(change, findings) {
         requireComplete(gaps);
         await review(engine, job, change, findings, options);
@@ -142,7 +141,11 @@ async function deployCommit(
           : upgradedDatabases(planInput.transition).length === 0,
     },
   };
-  await deploy(engine, { flags, rest: [], prefersStored: true, keepsTags: true }, options);
+  await deploy(
+    engine,
+    { flags, rest: [], prefersStored: true, keepsTags: true, isFromGit: true },
+    options,
+  );
 }
 
 function requireComplete(gaps: CheckoutGaps): void {

@@ -6,18 +6,16 @@ import type {
   GitSourceJson,
   HostKeyJson,
 } from '../../../shared/docker/api/git.ts';
-import { parseGitAddress, repositoryName } from '../../../shared/git/address.ts';
+import { parseGitAddress } from '../../../shared/git/address.ts';
 import { HOSTS_WARNING } from '../../../shared/git/text.ts';
 import { switchOf, UsageError } from '../../command-line/arguments.ts';
 import type { Flags, Values } from '../../command-line/command.ts';
 import { parseTimeoutMs } from '../../command-line/timeout-flag.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { printLine, printNote, warn } from '../../output/io/output.ts';
-import { findStack, requireStack } from '../../project/io/project.ts';
 import { PROJECT_FLAGS } from '../../project/project-flags.ts';
 import { confirm, confirmOnTerminal, isAttended } from '../../terminal/io/confirm.ts';
 import { readCredential } from '../../terminal/io/prompt.ts';
-import { localProjectFlags } from './local-project.ts';
 import {
   changeSource,
   gitPath,
@@ -27,6 +25,7 @@ import {
   reportSource,
   watchSource,
 } from './sources.ts';
+import { checkContext, chooseTarget } from './target.ts';
 import { offerImport } from './untracked.ts';
 
 export const FOLLOW_FLAGS = {
@@ -41,6 +40,9 @@ export const FOLLOW_FLAGS = {
       'Stack to deploy (default: the stack of the project in the current directory, or else the name of the repository)',
   },
   environment: PROJECT_FLAGS.environment,
+  switch: {
+    about: 'Replace the branch or the repository that the stack runs, without a question',
+  },
   'compose-file': {
     ...PROJECT_FLAGS['compose-file'],
     about: 'Compose file, relative to --path (default: compose.yaml)',
@@ -87,37 +89,38 @@ export async function followBranch(
   url: string | undefined,
 ): Promise<void> {
   if (url !== undefined) parseGitAddress(url);
-  // Without a URL, --path can correct the directory of the stack that is followed already.
-  const selection = withoutEmptyValues(flags);
-  const local = url === undefined ? selection : await localProjectFlags(selection, flags.path);
-  const stack =
-    url === undefined
-      ? await requireStack(engine, selection)
-      : ((await findStack(engine, local)) ??
-        (repositoryName(flags.path ?? '') || repositoryName(url)));
-  const earlier = (await listSources(engine)).find(({ Stack }) => Stack === stack)?.Settings;
+  const sources = await listSources(engine);
+  const target = await chooseTarget(engine, withoutEmptyValues(flags), url, sources);
+  const { stack, local, environment } = target;
+  await checkContext(local, flags);
+  const earlier = target.earlier?.Settings;
+  const known = earlier ?? target.inherited;
   const base =
     url === undefined
-      ? (earlier ?? (await readSource(engine, stack)).Settings)
-      : { Branch: 'main', ...earlier, URL: url };
+      ? (known ?? (await readSource(engine, stack)).Settings)
+      : { Branch: 'main', ...known, URL: url };
   if (earlier?.UseHosts && earlier.URL !== base.URL && switchOf(flags, 'use-hosts') === undefined)
     throw new UsageError(
       `stack ${stack} has access to the hosts, which everyone who can push to the new repository would get: add --use-hosts or --no-use-hosts`,
     );
-  const wanted = withFlags(base, flags);
+  const wanted = withFlags(base, { ...flags, ...(environment !== undefined && { environment }) });
   const isSsh = parseGitAddress(wanted.URL).protocol === 'ssh';
   if (isSsh && flags['token-file'] !== undefined)
     throw new UsageError('--token-file requires an HTTPS URL');
   if (!isSsh && flags['host-key'] !== undefined)
     throw new UsageError('--host-key requires an SSH URL');
   if (wanted.UseHosts) warn(`--use-hosts: ${HOSTS_WARNING}`);
+  const trusted =
+    earlier?.HostKey ||
+    sources.find(({ Settings }) => Settings.URL === wanted.URL)?.Settings.HostKey;
   const HostKey = isSsh
-    ? await confirmedHostKey(engine, wanted.URL, earlier?.HostKey, flags['host-key'])
+    ? await confirmedHostKey(engine, wanted.URL, trusted, flags['host-key'])
     : '';
   const tokenFile = flags['token-file'];
   const Token =
     tokenFile === undefined ? '' : await readCredential('token', tokenFile, '--token-file');
-  const hasNewInputs = url !== undefined || flags['env-file'] !== undefined;
+  const hasNewInputs =
+    url !== undefined || earlier === undefined || flags['env-file'] !== undefined;
   const untracked = hasNewInputs ? await offerImport(engine, stack, local) : [];
   // A checkout lacks these files, and gets their variables from the stored values.
   const EnvFiles = (wanted.EnvFiles ?? []).filter(

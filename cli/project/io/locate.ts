@@ -51,6 +51,17 @@ const DEFAULT_FILES = ['compose', 'docker-compose'].flatMap((name) =>
   ),
 );
 
+/** The environments that exist without a file of the project, with their stacks if those are known. */
+const accepted = new Map<string, string | undefined>();
+
+/**
+ * Lets this process use an environment that follows a Git branch, or is about to. Its variables can be stored in the
+ * cluster, so it needs no file. `stack` replaces the default name, which would depend on the checkout's directory.
+ */
+export function acceptEnvironment(name: string, stack?: string): void {
+  accepted.set(name, stack);
+}
+
 /** Finds and parses the Compose files. Returns undefined if there are none. A required variable can still be missing, because the cluster may store it. */
 export async function locate(
   given: readonly string[],
@@ -71,7 +82,7 @@ export async function locate(
   const variables = variablesIn(base.directory, sources, 'compose', MISSING);
   if (environment === undefined) return { own: base, names: namesOf(base, variables), listedBy };
 
-  const known = environmentsOf(base);
+  const known = [...new Set([...environmentsOf(base), ...accepted.keys()])];
   requireEnvironment(environment, known);
   const added = await parsed(environmentFiles(base, environment), base.directory);
   const own = {
@@ -80,9 +91,12 @@ export async function locate(
     texts: [...base.texts, ...added.texts],
   };
   const plain = { envFiles: [], environment: undefined };
+  const declared = new Map(declaredEnvironments(own.roots, variables));
+  const stack = accepted.get(environment);
+  if (stack !== undefined) declared.set(environment, { stack, ...declared.get(environment) });
   const found = environmentOf(environment, {
     known,
-    declared: declaredEnvironments(own.roots, variables),
+    declared,
     projectName: namesOf(own, variables).name,
     defaultName: () => namesOf(base, variablesIn(base.directory, plain, 'compose', MISSING)).name,
   });

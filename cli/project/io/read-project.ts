@@ -10,6 +10,7 @@ import { activeProfiles } from '../../../shared/project/compose/profiles.ts';
 import { unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
 import type { Project } from '../../../shared/project/resolve/client.ts';
+import { COMMIT_VARIABLE } from '../../../shared/project/resolve/kept-commit.ts';
 import type { Generation } from '../../../shared/project/values/generation.ts';
 import {
   NO_VALUES,
@@ -18,6 +19,7 @@ import {
   storedText,
 } from '../../../shared/project/values/stored.ts';
 import { checkedInnerFile } from '../../../shared/project/values/x-generate.ts';
+import { type Checkout, checkoutOf } from '../../files/io/checkout.ts';
 import { readComposeText } from '../../files/io/input-file.ts';
 import { noteRead } from '../../files/io/read-observer.ts';
 import { environmentOfStack, rejectDefaultVariables, variablesFileOf } from '../environment.ts';
@@ -62,6 +64,7 @@ export type ProjectFiles = ProjectIdentity &
     generation: Generation;
     /** The absolute path against which relative paths are resolved. */
     directory: string;
+    checkout: Checkout | undefined;
     /** `stack` is the value of `COMPOSE_PROJECT_NAME` in the files. */
     load(meaningOf?: MeaningOf, stack?: string): Project;
     /** The files that have been read so far. Each call of `load` can add some. */
@@ -140,8 +143,11 @@ export async function readProject(
   };
   const variablesFile = environment === undefined ? '.env' : variablesFileOf(environment);
 
+  const checkout = checkoutOf(own.directory);
+  const ofCommit = checkout && { [COMMIT_VARIABLE]: checkout.commit };
+
   const load = (meaningOf: MeaningOf = ALL_COMPOSE, stack = names.name): Project => {
-    const variables: Variables = { ...project, COMPOSE_PROJECT_NAME: stack };
+    const variables: Variables = { ...ofCommit, ...project, COMPOSE_PROJECT_NAME: stack };
     const unset = new Map<string, Note>();
     const loaded = loadCompose(own.roots, {
       variables,
@@ -195,6 +201,7 @@ export async function readProject(
     stored,
     generation,
     directory: own.directory,
+    checkout,
     load,
     inputs,
     filesRead,

@@ -18,6 +18,7 @@ import type { DeployOptions } from '../options.ts';
 import { type StackChange, stackChange } from '../plan/change.ts';
 import { checkChange, copyTrial } from '../plan/check.ts';
 import { builtImages } from './images.ts';
+import { BuildReuse } from './io/build-reuse.ts';
 
 export async function build(
   engine: Engine,
@@ -32,7 +33,10 @@ export async function build(
     await refuseBeforeBuild(engine, await stackChange(engine, loaded), options);
   await unattended?.beforeBuilds(loaded);
   const plain = serviceBuilder(engine, buildPlace, { isDisposable: true });
-  const builder = unattended?.builder(plain, loaded) ?? plain;
+  const reuse = unattended?.reuse ?? new BuildReuse(loaded.branch?.Images ?? {});
+  const own = unattended?.builder(plain, loaded) ?? plain;
+  const builder =
+    buildPlace === 'cluster' ? reuse.around(own, loaded, unattended !== undefined) : own;
   const isVerbose = reporting.isVerbose || unattended !== undefined;
   const earlySearches = new EarlySearches(engine);
   const images = await builtImages(builder, loaded.builds, buildPlace, (names, run) => {
@@ -40,7 +44,7 @@ export async function build(
     const withSearches = (log: BuildLog) => run(onChangedContext(log, search));
     return withBuildLog(names.join(', '), withSearches, { signal, isVerbose });
   });
-  return { ...(await loaded.withImages(images)), earlySearches };
+  return { ...(await loaded.withImages(images)), earlySearches, buildLabels: reuse.labels };
 }
 
 /** Calls `listener` when the steps of a build begin, if its context has changed. It then usually gives a new image. */

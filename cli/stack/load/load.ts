@@ -1,5 +1,6 @@
 // Step 1 of a deployment reads the Compose files, and resolves them against the cluster. It changes nothing.
 
+import type { GitSourceJson } from '../../../shared/docker/api/git.ts';
 import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import type { ServiceJson } from '../../../shared/docker/api/swarm.ts';
 import {
@@ -16,6 +17,7 @@ import type { BindFiles, Project } from '../../../shared/project/resolve/client.
 import { type ConvertedStack, StackConverter } from '../../../shared/project/resolve/converter.ts';
 import type { ImageRules } from '../../../shared/project/resolve/image-choice.ts';
 import { ImageLookups } from '../../../shared/project/resolve/image-lookups.ts';
+import { usedCommit } from '../../../shared/project/resolve/kept-commit.ts';
 import {
   publishedServices,
   withoutBuilds,
@@ -25,9 +27,12 @@ import {
   type ReplicationSteps,
   replicationSteps,
 } from '../../../shared/project/resolve/replication.ts';
+import { clusterFeatures } from '../../../shared/project/steps/check-steps.ts';
+import { followedBranch } from '../../../shared/project/steps/release.ts';
 import { fingerprintsOf } from '../../../shared/shipped/io/fingerprints.ts';
 import type { Call } from '../../command-line/command.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import type { Checkout } from '../../files/io/checkout.ts';
 import { useRegistryLogins } from '../../image/io/use-logins.ts';
 import { projectWithValues } from '../../project/io/project-values.ts';
 import type { ProjectFiles } from '../../project/io/read-project.ts';
@@ -49,6 +54,8 @@ export type Selection = Pick<Call<typeof LOAD_FLAGS>, 'flags' | 'rest'> &
     prefersStored?: boolean;
     /** As in `ImageRules`. */
     keepsTags?: boolean;
+    /** Set if the cluster deploys a commit of the branch that the stack follows. */
+    isFromGit?: boolean;
   }>;
 
 type LoadOptions = Readonly<{
@@ -60,6 +67,7 @@ type LoadOptions = Readonly<{
   /** Also builds the services that could use a published image. */
   buildsAll?: boolean;
   fileChoices?: FileChoices;
+  branch?: GitSourceJson | undefined;
 }>;
 
 export type LoadedStack = Readonly<{
@@ -67,6 +75,14 @@ export type LoadedStack = Readonly<{
   prune: boolean;
   fileChoices: FileChoices;
   source: ProjectFiles;
+  checkout: Checkout | undefined;
+  /** The hash of the commit, if the project's files use it. */
+  commit: string | undefined;
+  /** The branch that the stack follows, for a manual deployment. */
+  branch: GitSourceJson | undefined;
+  buildsAll: boolean;
+  /** The value of `BUILD_INPUTS_LABEL` for each new image. */
+  buildLabels?: ReadonlyMap<string, string>;
   project: Project;
   meanings: Meanings;
   builds: readonly ComposeBuild[];
@@ -88,7 +104,7 @@ export type LoadedStack = Readonly<{
 
 export async function load(
   engine: Engine,
-  { flags, rest, checkName, prefersStored, keepsTags }: Selection,
+  { flags, rest, checkName, prefersStored, keepsTags, isFromGit }: Selection,
 ): Promise<LoadedStack> {
   const { source, stack } = await projectWithValues(engine, { flags, rest, prefersStored });
   await useRegistryLogins(engine, flags, source.stored.Logins);
@@ -100,6 +116,7 @@ export async function load(
     acceptChanges: flags['accept-changes'] ?? false,
     buildsAll: flags.build ?? false,
     fileChoices: fileChoicesOf(flags),
+    branch: isFromGit ? undefined : await followedBranch(engine, stack),
   });
 }
 
@@ -107,7 +124,15 @@ export async function load(
 export async function resolveProject(
   engine: Engine,
   source: ProjectFiles,
-  { stack, imageRules, prune, acceptChanges, buildsAll, fileChoices = NO_CHOICES }: LoadOptions,
+  {
+    stack,
+    imageRules,
+    prune,
+    acceptChanges,
+    buildsAll = false,
+    fileChoices = NO_CHOICES,
+    branch,
+  }: LoadOptions,
 ): Promise<LoadedStack> {
   const readServices = () => servicesIn(engine)(stack);
   const specsOf = (all: readonly ServiceJson[]) => all.map(({ Spec }) => withDeclaredMounts(Spec));
@@ -124,8 +149,15 @@ export async function resolveProject(
       );
   const projectOf = (meaningOf: MeaningOf) =>
     withoutBuilds(source.load(meaningOf, stack), published);
+  const { checkout, inputs } = source;
+  let features: ReturnType<typeof clusterFeatures> | undefined;
   const files: BindFiles = {
-    ...localBindFiles(engine.isRemote),
+    ...localBindFiles(engine.isRemote, checkout),
+    async shipsCommit() {
+      if (checkout === undefined) return false;
+      features ??= clusterFeatures(engine);
+      return (await features).has('committed-files');
+    },
     compare: (version, entries) =>
       compareCopies(engine, stack, { ...version, Files: fingerprintsOf(entries) }),
   };
@@ -157,7 +189,12 @@ export async function resolveProject(
     return { specs, wanted, replication: await replicationSteps(engine, input) };
   };
   const loaded: LoadedStack = {
-    ...{ stack, prune, fileChoices, source, project, meanings, published, live },
+    ...{ stack, prune, fileChoices, source, checkout, project, meanings, published, live },
+    ...{ branch, buildsAll },
+    commit: usedCommit(
+      [...inputs.composeFiles.values(), ...inputs.otherFiles.values()],
+      project.variables,
+    ),
     ...(await resolve(live)),
     builds: buildsOf(project, stack, source.name),
     isBuilt: false,

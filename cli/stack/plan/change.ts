@@ -13,12 +13,14 @@ import { writeStack } from '../../../shared/project/compose/write-stack.ts';
 import { captureSource } from '../../../shared/project/edit/capture.ts';
 import { releaseVariables } from '../../../shared/project/edit/io/compare-specs.ts';
 import { variableUses } from '../../../shared/project/edit/variable-uses.ts';
+import { pauseFindings } from '../../../shared/project/plan/history.ts';
 import { type BindPlan, planBinds } from '../../../shared/project/resolve/bind-conflicts.ts';
 import type { StorageChange } from '../../../shared/project/resolve/binds.ts';
 import { desiredFiles, withFileVersions } from '../../../shared/project/resolve/desired-files.ts';
 import { networkDifferences } from '../../../shared/project/resolve/existing-networks.ts';
 import { hostPathNotes } from '../../../shared/project/resolve/host-path-notes.ts';
 import { heldImagesOf } from '../../../shared/project/resolve/image-choice.ts';
+import { withKeptCommit } from '../../../shared/project/resolve/kept-commit.ts';
 import { withLiveSettings } from '../../../shared/project/resolve/live-settings.ts';
 import type { ReplicationSteps } from '../../../shared/project/resolve/replication.ts';
 import { skippedInputsOf, skippedLinksOf } from '../../../shared/project/resolve/skipped-inputs.ts';
@@ -26,6 +28,7 @@ import { volumeDriverRefusals } from '../../../shared/project/resolve/volume-dri
 import { type DifferenceLine, differenceOf } from '../../../shared/project/steps/io/difference.ts';
 import { changesService } from '../../../shared/project/steps/release.ts';
 import {
+  recordingBuild,
   recordingMeaning,
   type Step,
   startsTasks,
@@ -124,7 +127,8 @@ export async function stackChange(
   const networkNames = new Map(networks.map(({ Id, Name }) => [Id, Name]));
   const before = withLiveImages(stackOf(specs, stack, networkNames), specs);
   const renamed = withFileVersions(wanted, files.names);
-  const after = withLiveSettings(withWantedImages(renamed, wanted.images), specs);
+  const newest = withLiveSettings(withWantedImages(renamed, wanted.images), specs);
+  const after = withKeptCommit(newest, before, loaded.commit);
   const inFile = new Set(after.services.map(({ Name }) => Name));
   const others = specs.map(({ Name }) => Name).filter((name) => !inFile.has(name));
   const kept =
@@ -144,7 +148,10 @@ export async function stackChange(
   const reruns =
     rerunsAlone || updated.some(changesService) ? rerunSteps(after, updated, states) : [];
   const serviceSteps = [...updated, ...reruns].map((step) =>
-    recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
+    recordingBuild(
+      recordingMeaning(step, meaningOf(step.name.slice(stack.length + 1))),
+      loaded.buildLabels,
+    ),
   );
   const starting = new Set(serviceSteps.filter(startsTasks).map(({ name }) => name));
   const skipped = [
@@ -189,6 +196,7 @@ export async function stackChange(
       transition,
       findings: [
         ...elsewhere,
+        ...(serviceSteps.some(changesService) ? pauseFindings(loaded.branch, 'deployment') : []),
         ...(await generationFindings(engine, source.generation, {
           stack,
           services: wanted.services,

@@ -34,6 +34,7 @@ import {
 } from '../../model/services/git-sources.ts';
 import { createAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
+import { credentialFor } from './credential.ts';
 import { obstacleOf } from './observe.ts';
 import { checkSettings } from './settings.ts';
 import { requeued, withCommit } from './step.ts';
@@ -63,7 +64,7 @@ export class GitSources {
     const withOutput = stack !== '' && can(this.#caller, 'change', subject(stack));
     const sources = [...store.sorted('gitSource')]
       .filter(({ id }) => (stack === '' || id === stack) && can(this.#caller, 'read', subject(id)))
-      .map((one) => shown(one, withOutput));
+      .map((one) => shown(one, can(this.#caller, 'change', subject(one.id)), stack !== ''));
     const isLogShown = (hash: string) => withOutput && wanted !== '' && hash.startsWith(wanted);
     const [source] = sources;
     const earlier = (source ? logsOf(store, stack) : [])
@@ -85,7 +86,7 @@ export class GitSources {
     const write = async ({ writer, clock }: ControlDeps) => {
       await writer.write(actionsOf(store, this.#caller, request, clock.now()));
       const source = store.get('gitSource', stack);
-      return { source: source && shown(source, true) };
+      return { source: source && shown(source, true, true) };
     };
     const command = change?.$case === 'approve' ? { command: change.value.commit } : {};
     return audit.follow(
@@ -108,7 +109,7 @@ function actionsOf(
   const source = view.get('gitSource', stack);
   if (change?.$case === 'follow') {
     checkPermission(caller, 'change', nameless('cluster'));
-    const changed = followed(stack, source, change.value, nowMs);
+    const changed = followed(view, stack, change.value, nowMs);
     checkObstacle(view, stack);
     // A new setting must not undo the rollback or the manual deployment that has caused a pause.
     const next = changed.paused === '' ? resumed(view, changed, nowMs) : changed;
@@ -135,18 +136,16 @@ function actionsOf(
 }
 
 function followed(
+  view: ReadView,
   stack: string,
-  earlier: GitSource | undefined,
   { settings = GitSettings.create(), credential: given = GitCredential.create() }: FollowGit,
   nowMs: number,
 ): GitSource {
   checkSettings(stack, settings, given);
-  const source = earlier ?? GitSource.fromPartial({ id: stack });
+  const source = view.get('gitSource', stack) ?? GitSource.fromPartial({ id: stack });
   const { url, branch } = source.settings ?? GitSettings.create();
-  const stored = source.credential ?? GitCredential.create();
-  const { privateKey, publicKey } = stored.privateKey === '' ? given : stored;
-  const token = given.token || (url === settings.url ? stored.token : '');
-  const next = { ...source, settings, credential: { privateKey, publicKey, token } };
+  const credential = credentialFor(source, settings.url, given, [...view.sorted('gitSource')]);
+  const next = { ...source, settings, credential };
   if (sameValue(settings, source.settings)) return next;
   // Neither an approval nor the result of a commit applies to other settings.
   const commit = source.commit && { ...requeued(source.commit, nowMs), approval: undefined };
@@ -230,10 +229,12 @@ function subject(stack: string): AccessObject {
 }
 
 /** Removes the secrets. A build can print anything, so only those who could run it themselves receive its output. */
-function shown(source: GitSource, withOutput: boolean): GitSource {
+function shown(source: GitSource, canChange: boolean, isDetailed: boolean): GitSource {
   const { credential, commit } = source;
+  const withOutput = canChange && isDetailed;
   return {
     ...source,
+    images: canChange ? source.images : {},
     credential: GitCredential.fromPartial({ publicKey: credential?.publicKey ?? '' }),
     commit: commit && { ...commit, attempt: '', ...(!withOutput && { log: [], plan: [] }) },
   };

@@ -2,11 +2,6 @@ import { createHash } from 'node:crypto';
 import type { Caller } from '../caller.ts';
 import { can } from '../can.ts';
 
-/**
- * The first component in the names of the images that operators build or upload. RFC 2606 reserves the top-level domain,
- * so these names never hide an image of a registry.
- */
-export const OWNERS_DOMAIN = 'scope.invalid';
 const OWNER_DIGITS = 12;
 
 /** Returns the owner of a caller's images, or undefined for a caller who can use all images of the host. */

@@ -66,6 +66,8 @@ export type GitSourceJson = Readonly<{
   Earlier?: readonly GitCommitJson[];
   /** The commit that the stack runs. Absent if it runs none, or if that is unknown. */
   DeployedCommit?: string;
+  /** The images of the last deployed commit, by their builds' inputs. Absent for a caller who is not allowed to change the stack. */
+  Images?: Readonly<Record<string, string>>;
 }>;
 
 /** The response of `POST /git/host-key`, with the key of the type that OpenSSH prefers. */

@@ -14,6 +14,7 @@ import { isSameImageName, withoutDigest, withTag } from '../../docker/reference.
 import { formatExactSize } from '../../docker/size.ts';
 import {
   AVAILABILITY_GROUP_LABEL,
+  BUILD_INPUTS_LABEL,
   IMAGE_PULLED_AT_LABEL,
   MAY_FINISH_LABEL,
   STACK_IMAGE_LABEL,
@@ -200,7 +201,13 @@ function imageOf({ Labels, TaskTemplate }: ServiceSpecJson): string | undefined 
   return isSame ? named : live;
 }
 
-const OWN_LABELS = [STACK_LABEL, STACK_IMAGE_LABEL, STACK_MEANING_LABEL, IMAGE_PULLED_AT_LABEL];
+const OWN_LABELS = [
+  STACK_LABEL,
+  STACK_IMAGE_LABEL,
+  STACK_MEANING_LABEL,
+  IMAGE_PULLED_AT_LABEL,
+  BUILD_INPUTS_LABEL,
+];
 
 function withoutOwn(labels: StringMap = {}): StringMap {
   return Object.fromEntries(Object.entries(labels).filter(([key]) => !OWN_LABELS.includes(key)));

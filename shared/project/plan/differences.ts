@@ -2,6 +2,7 @@
 
 import {
   BINDS_LABEL,
+  BUILD_INPUTS_LABEL,
   HTTP_PREFIX,
   IMAGE_PULLED_AT_LABEL,
   STACK_IMAGE_LABEL,
@@ -35,7 +36,13 @@ const SERVICE_SETTINGS = [
   ...['endpoint_mode', 'ports', 'placement', 'pre_start'],
 ];
 /** A deployment derives these labels from other settings. */
-const DERIVED_LABELS = [BINDS_LABEL, IMAGE_PULLED_AT_LABEL, STACK_IMAGE_LABEL, STACK_MEANING_LABEL];
+const DERIVED_LABELS = [
+  BINDS_LABEL,
+  BUILD_INPUTS_LABEL,
+  IMAGE_PULLED_AT_LABEL,
+  STACK_IMAGE_LABEL,
+  STACK_MEANING_LABEL,
+];
 
 /** Returns the differences between two versions of a service. The result is empty only if they are equal. */
 export function differencesOf(before: ServiceView, after: ServiceView): Difference[] {

@@ -156,6 +156,8 @@ type Fields = {
   'replication-ended': { volume: string; services: readonly string[] };
   /** The first deployment of an environment creates a stack, although the project already runs as `other`. */
   'project-runs-elsewhere': { environment: string; stack: string; other: string };
+  /** The stack follows `branch`, whose next commit would undo the release. */
+  'git-paused': { stack: string; branch: string; release: 'deployment' | 'rollback' };
   unchecked: UncheckedFact;
   /** The user supplies another value for a variable of `x-generate` than the stored one. */
   'value-overridden': { stack: string; variable: string };
@@ -252,6 +254,7 @@ const CLASSES = {
   'other-env-files': 'surprising',
   unchecked: 'surprising',
   'project-runs-elsewhere': 'surprising',
+  'git-paused': 'surprising',
   'replication-ended': 'surprising',
   'original-in-use': 'surprising',
   'data-carried': 'ordinary',

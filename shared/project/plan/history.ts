@@ -1,5 +1,6 @@
 // Finds the changes that conflict with what happened to a stack before.
 
+import type { GitSourceJson } from '../../docker/api/git.ts';
 import { sameValue } from '../../model/equal.ts';
 import { differenceAt, differencesOf, differingKeys, partsOf } from './differences.ts';
 import { absentFrom, type Facts, type Transition, updatesOf } from './facts.ts';
@@ -75,6 +76,15 @@ export function unusedFormerVolumes(
       ? []
       : [{ code: 'data-not-remounted', service: one.name, kept }];
   });
+}
+
+/** Finds the followed branch that a manual release pauses. */
+export function pauseFindings(
+  source: GitSourceJson | undefined,
+  release: Finding<'git-paused'>['release'],
+): Finding[] {
+  if (source === undefined || source.Paused !== undefined) return [];
+  return [{ code: 'git-paused', stack: source.Stack, branch: source.Settings.Branch, release }];
 }
 
 /** Finds a deployment that changes a stack with the variables of another environment, or without its variables. */

@@ -56,6 +56,8 @@ const CONCERNS: {
   'change-overwritten': 'question',
   'other-env-files': 'question',
   'project-runs-elsewhere': 'question',
+  // The user of a rollback wants the branch's commit to stay away.
+  'git-paused': ({ release }) => (release === 'rollback' ? 'note' : 'question'),
 
   // The release is refused until the user has chosen a version with another flag.
   'bind-conflict': 'note',

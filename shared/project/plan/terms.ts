@@ -1,5 +1,6 @@
 // The names by which findings refer to storage, images and ports.
 
+import { withoutOwner } from '../../access/owned-images.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { CONTENT_PATH } from '../../shipped/archive.ts';
 import type { Storage } from './findings.ts';
@@ -15,9 +16,9 @@ export function storageText({ kind, name, subpath }: Storage): string {
   return inside === '' ? volume : `${volume} (subpath ${inside})`;
 }
 
-/** Shortens the digest as Docker shortens ids. */
+/** Shortens the digest as Docker shortens ids, and omits the prefix that the cluster adds to the images of an operator. */
 export function imageText(image: string): string {
-  return image.replace(/(@sha256:[0-9a-f]{12})[0-9a-f]+$/, '$1');
+  return withoutOwner(image).replace(/(@sha256:[0-9a-f]{12})[0-9a-f]+$/, '$1');
 }
 
 /** Returns a port in the short syntax of Compose, such as `8080:80/tcp`. */

@@ -150,7 +150,7 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
   'image-with-data': ({ service, from, to, data }) =>
     `${service} changes its image from ${imageText(from)} to ${imageText(to)}. A rollback does not undo what that image does to the data in ${storages(data)}`,
   'database-emptied': ({ service, image }) =>
-    `${service} runs the database ${withoutDigest(image)} without a volume, so its data is deleted with its task. To keep the data, save it with "shoal cp" first, and mount a named volume`,
+    `${service} runs the database ${imageText(withoutDigest(image))} without a volume, so its data is deleted with its task. To keep the data, save it with "shoal cp" first, and mount a named volume`,
   'files-deleted': ({ service, directories, isComplete }) =>
     `this deletes the files that ${service} has written outside its volumes, in ${list(directories.map(directoryText))}${isComplete ? '' : ', and possibly elsewhere'}. To keep them, save them with "shoal cp" first, and mount a named volume there`,
   'database-outside-volume': ({ service, setting, isEmptied }) =>
@@ -194,6 +194,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `this overwrites a change of ${service} ${changedBy ? `from release ${changedBy.release} by ${changedBy.user}` : 'that was made after the last release'}: ${differencesText(differences, true)}`,
   'project-runs-elsewhere': ({ environment, stack, other }) =>
     `the project already runs as the stack ${other}, which keeps running and keeps its data. ${stack} is a second stack, and its own volumes start empty. To make ${other} the environment ${environment} instead, add "x-environments: {${environment}: {stack: ${other}}}" to the Compose file`,
+  'git-paused': ({ stack, branch, release }) =>
+    `this ${release} pauses the deployments from the Git branch ${branch}, until you run "shoal git resume --stack ${stack}". The branch then replaces this ${release}`,
   unchecked: (fact) =>
     fact.check === 'bind-conflicts'
       ? `cannot check ${fact.source} of ${fact.service} for conflicts: ${fact.reason}. A file that a task has changed there is not updated`
@@ -242,8 +244,8 @@ const TEXTS: { readonly [Code in FindingCode]: (finding: Finding<Code>) => strin
     `${service} keeps its image, although a newer ${image} exists, because ${heldBy === 'data' ? 'an upgrade can convert data' : 'of the pull policy'}. To update it, deploy with --pull always`,
   'database-without-volume': ({ service, image, isKept }) =>
     isKept
-      ? `${service} runs the database ${withoutDigest(image)} without a named volume. A replica keeps only the data in an anonymous volume or a VOLUME of its image, until the service is removed. To keep its data longer, mount a volume with {{.Task.Slot}} in its name. For a cache, mount a tmpfs`
-      : `${service} runs the database ${withoutDigest(image)} without a volume, so every new task starts empty. To keep its data, mount a named volume. For a cache, mount a tmpfs`,
+      ? `${service} runs the database ${imageText(withoutDigest(image))} without a named volume. A replica keeps only the data in an anonymous volume or a VOLUME of its image, until the service is removed. To keep its data longer, mount a volume with {{.Task.Slot}} in its name. For a cache, mount a tmpfs`
+      : `${service} runs the database ${imageText(withoutDigest(image))} without a volume, so every new task starts empty. To keep its data, mount a named volume. For a cache, mount a tmpfs`,
 };
 
 /** Returns the text of a finding, without the prefix of its class. */

@@ -20,6 +20,8 @@ export type LocalFiles = Readonly<{
   notes: readonly string[];
   /** The links that are omitted because they leave the source, as paths in the source. */
   omittedLinks: readonly string[];
+  /** The paths of the entries that Git tracks. */
+  committed?: ReadonlySet<string>;
 }>;
 
 export type BindCopy = Readonly<{
@@ -42,6 +44,8 @@ export type BindFiles = Readonly<{
   exists: (path: string) => boolean;
   /** Reads the file or directory `root` of the project in `directory`, without the content of the paths in `hollow`. */
   read: (directory: string, root: string, hollow: readonly string[]) => LocalFiles;
+  /** Reports whether the project is in a Git checkout, and the nodes can choose the owners of its files. */
+  shipsCommit?: () => Promise<boolean>;
   pack: (entries: readonly ShippedEntry[], salt: string) => Promise<ShippedPackage>;
   /** Compares the files of a writable bind with its volume on the nodes. */
   compare?: (version: BindVersionJson, entries: readonly ShippedEntry[]) => Promise<BindCopies>;

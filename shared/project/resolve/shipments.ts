@@ -13,12 +13,14 @@ import {
   type ShippedEntry,
   type ShippedPackage,
 } from '../../shipped/archive.ts';
+import { asCommitted, asDownloaded } from '../../shipped/committed.ts';
 import { base64Of } from '../../text/base64.ts';
 import { absolutePath } from '../compose/paths.ts';
 import type { Step } from '../steps/steps.ts';
 import { type BindUpdate, hasMoreReplicas, usersOfBind } from './bind-copies.ts';
 import { type BindDecision, type BindFacts, isOfProject } from './bind-decisions.ts';
-import type { BindCopy, BindFiles } from './client.ts';
+import { recordsOf } from './bind-records.ts';
+import type { BindCopy, BindFiles, LocalFiles } from './client.ts';
 
 /** The files of one source. `package` is absent if the services keep their current secret. */
 export type Shipment = Readonly<{
@@ -130,24 +132,61 @@ export async function withUpdate(
 
 async function packed(
   { decision, mounted, hollow }: ShipmentRequest,
-  { stack, directory, files }: Context,
+  context: Context,
 ): Promise<Shipment & Required<Pick<Shipment, 'entries'>>> {
+  const { stack, directory, files } = context;
   const { source } = decision;
   const root = absolutePath(directory, source);
-  const local =
+  const local: LocalFiles =
     isOfProject(decision) && files.exists(root)
       ? files.read(directory, root, hollow)
       : { entries: [emptyDirectory('')], notes: [], omittedLinks: [] };
   const paths = [...mounted, ...hollow].map((path) => below(root, path)).sort();
   const entries = withDirectories(local.entries, paths);
-  const made = await files.pack(entries, `${stack} ${source}`);
+  const pack = (all: readonly ShippedEntry[]) => files.pack(all, `${stack} ${source}`);
+  const secretOf = ({ version }: ShippedPackage) => `${stack}_bind.${version}`;
+  const deployed = context.live
+    .filter((spec) => recordsOf(spec).some((record) => record.source === source))
+    .flatMap(({ TaskTemplate }) => TaskTemplate.ContainerSpec?.Secrets ?? []);
+  const isDeployed = (one: ShippedPackage) =>
+    deployed.some(({ SecretName }) => SecretName === secretOf(one));
+  const [wanted = entries, ...equivalents] = (await files.shipsCommit?.())
+    ? formsOfCommit(entries, local, decision.kind === 'volume')
+    : [];
+  let made = await pack(wanted);
+  for (const equivalent of deployed.length > 0 ? equivalents : []) {
+    if (isDeployed(made)) break;
+    const other = await pack(equivalent);
+    if (isDeployed(other)) made = other;
+  }
   const more = local.notes.length - MAX_LISTED_NOTES;
   const notes = [
     ...local.notes.slice(0, MAX_LISTED_NOTES),
     ...(more > 0 ? [`${more} more files of ${source} are omitted or changed`] : []),
   ];
-  const secret = `${stack}_bind.${made.version}`;
+  const secret = secretOf(made);
   return { source, secret, package: made, entries, omittedLinks: local.omittedLinks, notes };
+}
+
+/**
+ * Returns the files of a checkout in the form to ship, followed by the forms with a checkout's owners and modes. A service that
+ * has the same files in one of those forms keeps them, so that it does not restart.
+ */
+function formsOfCommit(
+  entries: readonly ShippedEntry[],
+  { committed, entries: read }: LocalFiles,
+  isWritable: boolean,
+): (readonly ShippedEntry[])[] {
+  // The service must also be able to write to the directories that the checkout lacks.
+  const existing = new Set(committed === undefined ? [] : read.map(({ path }) => path));
+  const added = entries.flatMap(({ path }) => (isWritable && !existing.has(path) ? path : []));
+  const owned = new Set([...(committed ?? []), ...added]);
+  if (owned.size === 0) return [entries];
+  return [
+    asCommitted(entries, owned, isWritable),
+    entries,
+    asDownloaded(entries, committed ?? new Set()),
+  ];
 }
 
 /** Adds a directory for each of the paths that is missing, unless a file or link is in its way. */

@@ -1,5 +1,6 @@
 import type { ClusterVolumeBody } from '../../docker/api/cluster-volume.ts';
 import type { ServiceSpecJson } from '../../docker/api/service-spec.ts';
+import { BUILD_INPUTS_LABEL, STACK_IMAGE_LABEL } from '../../labels/names.ts';
 import { sameValue } from '../../model/equal.ts';
 import { routeAddresses, routesOf } from '../../model/http/routes.ts';
 import { isShipmentName, withoutVersion } from '../../model/secret/versions.ts';
@@ -91,9 +92,21 @@ export function stepsBetween(
  * that update would replace the service's rollback target.
  */
 export function recordingMeaning(step: Step, meaning: Meaning): Step {
-  if (step.kind === 'create') return { ...step, spec: withMeaning(step.spec, meaning) };
+  return withSpec(step, (spec) => withMeaning(spec, meaning));
+}
+
+/** Like `recordingMeaning`, for the inputs of the service's build. `labels` has them by image. */
+export function recordingBuild(step: Step, labels: ReadonlyMap<string, string> | undefined): Step {
+  return withSpec(step, (spec) => {
+    const inputs = labels?.get(spec.Labels?.[STACK_IMAGE_LABEL] ?? '');
+    return inputs ? { ...spec, Labels: { ...spec.Labels, [BUILD_INPUTS_LABEL]: inputs } } : spec;
+  });
+}
+
+function withSpec(step: Step, edit: (spec: ServiceSpecJson) => ServiceSpecJson): Step {
+  if (step.kind === 'create') return { ...step, spec: edit(step.spec) };
   if (step.kind !== 'update') return step;
-  return { ...step, change: (live) => withMeaning(step.change(live), meaning) };
+  return { ...step, change: (live) => edit(step.change(live)) };
 }
 
 function addressesOf(spec: ServiceSpecJson | undefined): string[] {

@@ -31,6 +31,32 @@ export const GIT_JOBS: readonly Job[] = [
     },
   },
   {
+    title: 'follow a second branch as an environment',
+    async run({ t, host, engine, openOverview }) {
+      const URL = 'https://example.com/wiki.git';
+      await engine.post('/stacks/wiki/git', { URL, Branch: 'main', Token: 'first' });
+      for (const stack of ['wiki', 'wiki-staging'])
+        t.teardown(() => engine.remove(`/stacks/${stack}/git`));
+      const stored = host.store.get('gitSource', 'wiki');
+      if (stored === undefined) return t.fail();
+      await host.writer.write(sourceActions({ ...stored, deployedCommit: HASH }));
+      const page = await openOverview();
+      await page.getByRole('link', { name: 'Stacks' }).click();
+      await page.getByText(`${URL} · main`).waitFor();
+      await page.getByRole('button', { name: 'Follow a repository…' }).click();
+      const form = opened(page, 'Follow a repository');
+      await form.getByLabel('URL').fill(URL);
+      await form.getByLabel('Branch').fill('staging');
+      await form.getByRole('button', { name: 'Follow', exact: true }).click();
+      await opened(page, 'Git wiki-staging').waitFor();
+      t.is(host.store.get('gitSource', 'wiki')?.settings?.branch, 'main');
+      t.like(host.store.get('gitSource', 'wiki-staging'), {
+        settings: { branch: 'staging', environment: 'staging' },
+        credential: { token: 'first' },
+      });
+    },
+  },
+  {
     title: 'approve a commit',
     async run({ t, host, engine, openOverview }) {
       await engine.post('/stacks/wiki/git', {

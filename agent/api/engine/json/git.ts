@@ -72,6 +72,7 @@ export function gitSourceJson(source: GitSource): GitSourceJson {
     ...(source.head && { Head: source.head }),
     ...(commit && { Commit: commitJson(commit) }),
     ...(source.deployedCommit && { DeployedCommit: source.deployedCommit }),
+    ...(Object.keys(source.images).length > 0 && { Images: source.images }),
   };
 }
 

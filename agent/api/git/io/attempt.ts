@@ -11,6 +11,7 @@ import {
   type AttemptEvent,
   type ClientOutcome,
   type ClientResult,
+  checkoutPath,
   type DeployJob,
   type DeployResult,
   GIT_DEPLOY_COMMAND,
@@ -141,8 +142,7 @@ async function deploy(
       await chown(path, SANDBOX_USER, SANDBOX_USER);
       await chmod(path, 0o600);
     }
-    // No node has this path, so a relative bind never becomes a path on a host.
-    const root = `/shoal-git/${stack}`;
+    const root = checkoutPath(stack);
     const { exitCode, isOutOfMemory } = await sandbox.run(
       {
         kind: 'client',

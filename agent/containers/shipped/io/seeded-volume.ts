@@ -6,6 +6,7 @@ import { mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { BindCompareJson, BindCopyJson } from '../../../../shared/docker/api/bind-files.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { below } from '../../../../shared/model/volume/bind-paths.ts';
 import {
   CONTENT_PATH,
@@ -15,6 +16,7 @@ import {
 import { fingerprintsOf, volumePathOf } from '../../../../shared/shipped/io/fingerprints.ts';
 import { syncFileSystem, syncTree } from '../../../host/disk/io/tree-sync.ts';
 import { type Conflict, type Merge, mergeFiles } from '../merge.ts';
+import { nextWriter, withOwners } from '../owners.ts';
 import {
   type Attributes,
   attributesText,
@@ -25,6 +27,7 @@ import {
   type ShippedRecord,
   treeOf,
   valuesByPath,
+  type Writer,
 } from '../record.ts';
 import { replacePath, reportingRaces, setAttributes } from './replace-files.ts';
 import {
@@ -50,6 +53,8 @@ export type Seed = Readonly<{
   subpath: string;
   /** The paths in the volume that are data directories of the container's database. */
   databases?: readonly string[];
+  /** The user of the container, unless it mounts the volume read-only. */
+  writer?: Writer | undefined;
   read: () => Promise<readonly ShippedEntry[]>;
 }>;
 
@@ -66,19 +71,25 @@ export function seedVolume(root: string, seed: Seed): Promise<readonly string[]>
     const { version } = seed;
     const parts = seed.subpath.split('/');
     const [record, preparation] = [await currentRecord(root), await readPreparation(root, version)];
-    const isCurrent = record?.version === version && !(preparation && record.bases?.length);
+    const writer = nextWriter(record?.writer, seed.writer);
+    const isCurrent =
+      record?.version === version &&
+      !(preparation && record.bases?.length) &&
+      (!record.hasCommitted || sameValue(writer, record.writer));
     const earlier = isCurrent ? await openConflicts(root, record) : [];
     if (isCurrent && !(await isMissing(root, parts))) {
       if (preparation) await removePreparation(root, version);
       return earlier;
     }
-    const entries = await seed.read();
+    const entries = withOwners(await seed.read(), record, writer);
     // An interrupted update can have left hard links there, whose later removal would look like a change of their files.
     await rm(stagingOf(root), { recursive: true, force: true });
     // A deployment ships only directories if the project lacks the source, which is not a request to remove files.
     const isPlaceholder = !preparation && entries.every(({ type }) => type === 'directory');
     const isKept = isCurrent || (isPlaceholder && (await isWritten(root)));
-    const undecided = isKept ? earlier : await update(root, seed, entries, record, preparation);
+    const undecided = isKept
+      ? earlier
+      : await update(root, { ...seed, writer }, entries, record, preparation);
     // A volume that a copy has filled has no record yet, but a rollback can return to this version.
     if (isKept && record === undefined)
       await addToHistory(root, { version, entries: fingerprintsOf(entries) });
@@ -143,7 +154,7 @@ async function compare(
 /** Returns the paths of the undecided conflicts. */
 async function update(
   root: string,
-  { version, databases: own = [] }: Seed,
+  { version, databases: own = [], writer }: Seed,
   entries: readonly ShippedEntry[],
   before: ShippedRecord | undefined,
   preparation: Preparation | undefined,
@@ -168,7 +179,8 @@ async function update(
     undecided.flatMap(({ paths }) => paths),
   );
   const attributes = entries.map((entry) => `${attributesText(entry)} ${volumePathOf(entry)}`);
-  const after = { version, entries: fingerprints, bases, attributes, databases };
+  const owned = entries.some(({ isCommitted }) => isCommitted) && { hasCommitted: true, writer };
+  const after = { version, entries: fingerprints, bases, attributes, databases, ...owned };
   const wanted = withLocalAttributes(entries, before, compared);
   const trees = merge.replacements.map(({ path, entries: paths }, index) => {
     const own = paths.flatMap((one) => {

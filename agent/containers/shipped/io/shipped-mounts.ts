@@ -2,6 +2,7 @@ import { Limiter } from '../../../../shared/async/limiter.ts';
 import { messageOf } from '../../../../shared/errors.ts';
 import type { KeptFile } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { requireTreeResponding } from '../../../../shared/io/user-paths.ts';
+import { PRE_START_STEP_LABEL, SERVICE_NAME_LABEL } from '../../../../shared/labels/names.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { databaseOf } from '../../../../shared/model/service/database-of.ts';
 import { REPLICATED_DRIVER } from '../../../../shared/model/volume/cluster-mounts.ts';
@@ -9,6 +10,7 @@ import { dataPathsIn } from '../../../../shared/model/volume/database-paths.ts';
 import { CONTENT_PATH } from '../../../../shared/shipped/archive.ts';
 import { unpack } from '../../../../shared/shipped/io/package.ts';
 import type { ContainerConfig, ContainerMount, Runtime } from '../../runtime/types.ts';
+import type { Writer } from '../record.ts';
 import type { ShippedFiles, ShippedSecret, Unpacked } from '../types.ts';
 import { MemoryCopies } from './memory-copies.ts';
 import { seedVolume } from './seeded-volume.ts';
@@ -19,7 +21,7 @@ const MAX_KEPT_FILES_PER_MOUNT = 20;
 export type ShippedMountsDeps = Readonly<{
   /** A directory in the run directory, for the exclusive use of this object. */
   directory: string;
-  runtime: Pick<Runtime, 'list'>;
+  runtime: Pick<Runtime, 'list' | 'userOf'>;
   readBlob: (digest: string, taskId: string, signal: AbortSignal) => Promise<Uint8Array>;
   log: Log;
 }>;
@@ -50,11 +52,12 @@ export class ShippedMounts implements ShippedFiles {
       const read = () => unpack(value, () => this.#deps.readBlob(blobDigest, taskId, signal));
       const volume = seededRootOf(config.mounts.find((mount) => mount.target === target));
       if (volume !== undefined) await requireTreeResponding(volume.root, { signal });
+      const writer = volume?.isWritable ? await this.#writerOf(config) : undefined;
       await this.#lock.run(async () => {
         if (volume !== undefined) {
           const { root, subpath } = volume;
           const databases = dataPathsIn(databaseOfContainer(config), target, subpath);
-          const kept = await seedVolume(root, { version: name, subpath, databases, read });
+          const kept = await seedVolume(root, { version: name, subpath, databases, writer, read });
           const fields = { volume: volume.name, task: taskId, conflicts: kept.length };
           if (kept.length > 0)
             this.#deps.log.warn('kept written files instead of their shipped version', fields);
@@ -68,6 +71,13 @@ export class ShippedMounts implements ShippedFiles {
       }, signal);
     }
     return { mounts: added, kept: keptFiles };
+  }
+
+  async #writerOf(config: ContainerConfig): Promise<Writer | undefined> {
+    if (config.user === '') return undefined;
+    const { uid, gid } = await this.#deps.runtime.userOf(config);
+    const { [SERVICE_NAME_LABEL]: service = '', [PRE_START_STEP_LABEL]: step } = config.labels;
+    return { service: step === undefined ? service : '', uid, gid };
   }
 
   async release(containerId: string): Promise<void> {
@@ -108,5 +118,5 @@ export function seededRootOf(mount: ContainerMount | undefined) {
   const { name, source, subpath = '' } = mount;
   const parts = subpath.split('/');
   if (parts[0] !== CONTENT_PATH || parts.includes('..')) return undefined;
-  return { name, subpath, root: source.slice(0, -subpath.length - 1) };
+  return { name, subpath, isWritable: !mount.readOnly, root: source.slice(0, -subpath.length - 1) };
 }

@@ -13,12 +13,14 @@ import {
 } from '../../../../shared/shipped/archive.ts';
 import { pack } from '../../../../shared/shipped/io/package.ts';
 import { fileReason } from '../../../../shared/text/io/text-file.ts';
+import type { Checkout } from '../../../files/io/checkout.ts';
 import { IS_WINDOWS, linkTargetOf, modeOf } from '../../../files/io/local-system.ts';
 import { noteRead } from '../../../files/io/read-observer.ts';
 
 /** Returns the bind sources of this machine. `isRemote` is true if the daemon is on another one. */
-export function localBindFiles(isRemote: boolean): BindFiles {
-  return { isRemote, exists: existsLocally, read: readLocalFiles, pack };
+export function localBindFiles(isRemote: boolean, checkout?: Checkout): BindFiles {
+  const read: BindFiles['read'] = (...source) => readLocalFiles(...source, checkout);
+  return { isRemote, exists: existsLocally, read, pack };
 }
 
 /** Reports whether a mount path exists on this machine. A path that cannot be accessed counts as existing. */
@@ -37,15 +39,22 @@ function existsLocally(mountPath: string): boolean {
  * Reads a file or directory of the project in `directory`. The paths in `hollow` are read without their content. Throws
  * ShoalError `invalid-argument` if the files are unreadable or too large, or if a link leads `root` out of the project.
  */
-function readLocalFiles(directory: string, root: string, hollow: readonly string[]): LocalFiles {
+function readLocalFiles(
+  directory: string,
+  root: string,
+  hollow: readonly string[],
+  checkout: Checkout | undefined,
+): LocalFiles {
   const found: (Omit<ShippedEntry, 'data'> & { read: () => Uint8Array })[] = [];
   const notes: string[] = [];
   const omittedLinks: string[] = [];
+  const committed = new Set<string>();
   let sizeBytes = 0;
   const visit = (file: string, path: string): void => {
     const stats = lstatSync(file);
     const { uid, gid } = stats;
     const entry = { path, mode: modeOf(stats) & SHIPPED_MODE_BITS, uid, gid };
+    if (checkout?.isCommitted(file)) committed.add(path);
     const shown = posix.join(root, path);
     const isHollow = hollow.includes(shown);
     if (!isHollow && !stats.isSymbolicLink()) noteRead(file);
@@ -83,7 +92,7 @@ function readLocalFiles(directory: string, root: string, hollow: readonly string
     visit(real, '');
     // Read the content last, so that files beyond the limit are refused quickly.
     const entries = found.map(({ read, ...entry }) => ({ ...entry, data: read() }));
-    return { entries, notes, omittedLinks };
+    return { entries, notes, omittedLinks, committed };
   } catch (error) {
     if (isShoalError(error)) throw error;
     const { path = root } = error as NodeJS.ErrnoException;

@@ -1,4 +1,5 @@
-import { OWNERS_DOMAIN, ownerOf } from '../../../../shared/access/io/image-owner.ts';
+import { ownerOf } from '../../../../shared/access/io/image-owner.ts';
+import { OWNERS_DOMAIN } from '../../../../shared/access/owned-images.ts';
 import type { ServiceSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { type Context, type Finding, ownsService, setting, workload } from './rules.ts';
 

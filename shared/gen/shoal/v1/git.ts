@@ -34,7 +34,10 @@ export interface FollowGit {
   settings:
     | GitSettings
     | undefined;
-  /** A stored key pair is kept. So is the stored token, if this one is empty and the URL is unchanged. */
+  /**
+   * A stored key pair is kept. So is the stored token, if this one is empty and the URL is unchanged.
+   * For a new URL, the key pair and the token of another stack with that URL take their place.
+   */
   credential: GitCredential | undefined;
 }
 

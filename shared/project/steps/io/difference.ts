@@ -1,4 +1,5 @@
 import { diffLines } from 'diff/lib/diff/line.js';
+import { withoutOwner } from '../../../access/owned-images.ts';
 import type { ServiceSpecJson } from '../../../docker/api/service-spec.ts';
 import { maskedOptions, withoutCredentials } from '../../../model/volume/option-credentials.ts';
 import { yamlText } from '../../compose/io/yaml.ts';
@@ -67,7 +68,9 @@ function lineDifference(files: readonly [before: Tree, after: Tree]): readonly D
   const isOption = blockDetector(/^ *(driver_opts|options):$/);
   const all = parts.flatMap(({ kind, texts }, at): readonly DifferenceLine[] => {
     const lines = texts.map((text): DifferenceLine => {
-      const shown = isOption(text, kind) ? maskedOption(text) : text;
+      const shown = isOption(text, kind)
+        ? maskedOption(text)
+        : text.replace(/(?<=^ *image: )\S+/, withoutOwner);
       // Without their values, the unchanged variables are no useful context.
       return isVariable(text, kind) && kind === 'same' ? GAP : { kind, text: shown };
     });

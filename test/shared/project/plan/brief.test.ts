@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { Difference, Finding } from '../../../../shared/project/plan/findings.ts';
+import { imageText } from '../../../../shared/project/plan/terms.ts';
 import { planLines } from '../../../../shared/project/plan/text.ts';
 
 const update = (service: string, difference: Difference): Finding => ({
@@ -34,4 +35,9 @@ test('a brief plan has no digests or new generated names, and one line for equal
     'Update e: restart',
   ]);
   t.is(planLines({ cluster: 'c' }, findings).filter((line) => line.includes('@sha256')).length, 4);
+});
+
+test("a plan names an operator's image as the file does", (t) => {
+  t.is(imageText('scope.invalid/3f2a9c1b7d10/shop-web:5e8d'), 'shop-web:5e8d');
+  t.is(imageText('registry.example/team/web:1'), 'registry.example/team/web:1');
 });
