@@ -83,10 +83,12 @@ export function commitLines(stack: string, commit: GitCommitJson): string[] {
   return [Message, ...advice, next];
 }
 
+/** Returns lines that are safe for a terminal. Of a progress line that overwrites itself, only the last version remains. */
 export function asText(lines: readonly string[]): string {
   return lines
     .flatMap((line) => line.split('\n'))
-    .map((line) => `${printable(line)}\n`)
+    .map((line) => line.split('\r').findLast((part) => part !== '') ?? '')
+    .map((line) => `${line.split('\t').map(printable).join('\t')}\n`)
     .join('');
 }
 

@@ -504,6 +504,7 @@ export class EngineHost {
         scan: async () => ({
           Key: 'ssh-ed25519 AAAA',
           Fingerprint: fingerprintOf('ssh-ed25519 AAAA'),
+          Others: [{ Key: 'ssh-rsa BBBB', Fingerprint: fingerprintOf('ssh-rsa BBBB') }],
         }),
       },
       sessionInputs: openSessionInputs({

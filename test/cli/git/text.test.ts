@@ -1,5 +1,5 @@
 import test from 'ava';
-import { commitLines } from '../../../cli/git/text.ts';
+import { asText, commitLines } from '../../../cli/git/text.ts';
 
 const FAILED = {
   Hash: 'a'.repeat(40),
@@ -25,4 +25,8 @@ for (const [Message, command] of [
 
 test('commitLines() adds no advice to a failed build', (t) => {
   t.is(commitLines('shop', { ...FAILED, Message: 'exit code 1' }).length, 2);
+});
+
+test('asText() keeps tabs and the end of a progress line, and replaces other control characters', (t) => {
+  t.is(asText(['\tat main', '10%\r100%\r', '', '\u001b[2J']), '\tat main\n100%\n\n?[2J\n');
 });
