@@ -1,10 +1,10 @@
 // Classifies and explains the failures of Git.
 
-import { stripVTControlCharacters } from 'node:util';
 import { isOutsideError } from '../../../shared/reasons/outside.ts';
 import type { SandboxResult } from './types.ts';
 
 const MAX_REASON_LENGTH = 600;
+const COLOR_CODE = /\p{Cc}\[[\d;]*[mK]/gu;
 
 /** Reports whether the server has responded, and has refused to serve the repository. */
 export function isRefusal({ stderr }: SandboxResult): boolean {
@@ -35,7 +35,8 @@ export function reasonOf({ stderr, exitCode, isOutOfMemory }: SandboxResult): st
 
 /** Returns the distinct lines of Git's output, without prefixes, frames, warnings and the sentences that follow any failure. */
 function causesIn(stderr: string): string[] {
-  const lines = stripVTControlCharacters(stderr)
+  const lines = stderr
+    .replaceAll(COLOR_CODE, '')
     .split(/[\r\n]+/)
     .filter((line) => !isOutsideError('git-filler', line))
     .map((line) => line.replace(/^(\s*(remote|fatal|error|remote error):)+/i, '').trim())
