@@ -21,6 +21,8 @@ export type Past =
 export type VisitState = Readonly<{
   address: Address;
   past: Past;
+  /** Whether the release sends HTTP/2 to running tasks that have served HTTP/1.1. */
+  isSwitched?: boolean;
   /** The time of the last visit that has reached a task, or else the start. For a new address, it is always the start. */
   sinceMs: number;
   brokenSinceMs?: number;
@@ -52,6 +54,8 @@ const ERROR_MS = 10_000;
 const NOTICE_MS = 5_000;
 /** The proxy's status for a response that is not HTTP. */
 const BAD_GATEWAY = 502;
+/** The proxy's statuses for a server without HTTP/2. It returns 503 if the server closes the connection before the request is sent. */
+const HTTP2_REJECTIONS: ReadonlySet<number> = new Set([BAD_GATEWAY, MAINTENANCE_STATUS]);
 const NO_PROBE = 'no node could send a probe';
 const PROBE_REMEDY = `set ${PORT_PROBE_LABEL}=false in "deploy.labels"`;
 const HISTORIES = {
@@ -109,8 +113,9 @@ function stepKnown(state: VisitState, past: keyof typeof HISTORIES, seen: Observ
   }
   // The proxy returns 503 for a task on a failed node. Its replacement is visited again, so the release must not pass yet.
   const isInDoubt = visit.status === MAINTENANCE_STATUS && state.brokenSinceMs !== undefined;
-  if (isInDoubt && isRecent) return { state };
-  const limitMs = limitOf(past, visit);
+  const isRejected = state.isSwitched && HTTP2_REJECTIONS.has(visit.status);
+  if (isInDoubt && isRecent && !isRejected) return { state };
+  const limitMs = isRejected ? ERROR_MS : limitOf(past, visit);
   if (limitMs === undefined) return { state, result: visitResult(address, visit) };
   const isSilent = visit.status === 0;
   const brokenSinceMs = state.brokenSinceMs ?? (isSilent ? seen.sentAtMs : nowMs);

@@ -206,7 +206,10 @@ export class ReleaseVisits {
     const { signal } = watch.stop;
     const past = pastOf(release, address);
     const target = past === 'new' ? address.target : { ...address.target, isHttp: true };
-    let state: VisitState = { address, past, sinceMs: clock.monotonicMs() };
+    const isSwitched =
+      target.route?.protocol === 'h2c' &&
+      release.respondingAddresses.includes(switchKey(address.service, target.route.port));
+    let state: VisitState = { address, past, isSwitched, sinceMs: clock.monotonicMs() };
     for (; !signal.aborted; await sleepOrAbort(clock, REPEAT_MS, signal)) {
       // An import can end during the visit, so one more visit follows its end.
       const starter = past === 'new' ? starterOf(store, release) : undefined;

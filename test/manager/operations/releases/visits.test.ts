@@ -293,6 +293,7 @@ for (const [title, ports, status, state] of [
 
 for (const [status, state] of [
   [502, 'failed'],
+  [503, 'failed'],
   [415, 'deployed'],
 ] as const)
   test(`a route that switches its running tasks to gRPC and gets ${status} has ${state}`, async (t) => {
