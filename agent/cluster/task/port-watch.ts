@@ -6,6 +6,7 @@ import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
+import { NAMESERVER_PORT } from '../../network/model/names.ts';
 import { OTHER_PORT_MS, PUBLISHED_MS, type ReadPorts } from './listening.ts';
 
 /**
@@ -212,7 +213,7 @@ function silenceText(
       kind === 'route' ? 'publish the port instead, with "/udp"' : 'append "/udp" to the port';
     return `listens there only for UDP: ${remedy}`;
   }
-  const local = tcpPorts(loopback);
+  const local = tcpPorts(loopback).filter((port) => port !== NAMESERVER_PORT);
   if (local.length > 0)
     return `listens only on localhost so far, on ${portsText(local)}: see its logs`;
   return `does not listen on any ${reachable.size > 0 ? 'TCP ' : ''}port yet: see its logs`;

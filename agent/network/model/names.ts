@@ -66,6 +66,8 @@ export const CALL_MARK = 3;
 export const PROBE_PORT = 1;
 /** The DNS server in containers' /etc/resolv.conf. It matches Docker's address because images hard-code it. */
 export const CONTAINER_NAMESERVER = '127.0.0.11';
+/** The port on which that server listens. IANA assigns no service to it. An ephemeral port would occasionally collide with one that the container binds later. */
+export const NAMESERVER_PORT = 1013;
 
 export function networkNamespace(networkId: string): string {
   return NETWORK_NAMESPACE_PREFIX + networkId.slice(0, 8);

@@ -4,7 +4,7 @@ import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { Random } from '../../../../shared/random.ts';
 import { openSockets } from '../../kernel/io/namespace-sockets.ts';
-import { CONTAINER_NAMESERVER, NETNS_DIR } from '../../model/names.ts';
+import { CONTAINER_NAMESERVER, NAMESERVER_PORT, NETNS_DIR } from '../../model/names.ts';
 import type { NameSource } from '../directory.ts';
 import { containerUpstreams } from '../upstreams.ts';
 import { DnsForwarder } from './dns-forwarder.ts';
@@ -12,8 +12,7 @@ import { DnsRedirect } from './dns-redirect.ts';
 import { DnsServer } from './dns-server.ts';
 import { keepSockets, type Listeners, takeKeptSockets } from './socket-keeper.ts';
 
-/** IANA assigns no service to this port. An ephemeral port would occasionally collide with one that the container binds later. */
-const LISTENER = { address: CONTAINER_NAMESERVER, port: 1013 };
+const LISTENER = { address: CONTAINER_NAMESERVER, port: NAMESERVER_PORT };
 
 export type DnsResolversOptions = Readonly<{
   clock: Clock;

@@ -9,6 +9,9 @@ for (const [open, loopback, ranMs, problem] of [
   [[], [], 29_000, /^$/],
   [[], [], 30_000, /port 80, but the container does not listen on any port yet/],
   [[], [6379], 30_000, /port 80, but the container listens only on localhost so far, on port 6379/],
+  // The embedded DNS server listens on port 1013 in the container's network namespace.
+  [[], [1013], 30_000, /port 80, but the container does not listen on any port yet/],
+  [[], [1013, 6379], 30_000, /only on localhost so far, on port 6379: /],
   [[8080], [], 4_000, /^$/],
   [[8080, 9090], [], 5_000, /port 80, but the container listens on ports 8080, 9090: set "port"/],
   [[1, 2, 3, 4, 5, 6], [], 5_000, /listens on ports 1, 2, 3, 4, 5 and others:/],
