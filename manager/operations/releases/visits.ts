@@ -149,8 +149,8 @@ export class ReleaseVisits {
     // Only a successful release clears its baseline. Without it, a second attempt would accept what the first one broke.
     const before = (count: number) => store.get('release', releaseId(stack, number - count));
     const previous = before(1);
-    // An undo stores no baseline, so one that has not succeeded leaves that of the release that it undoes.
-    const isOpenUndo = previous && kindOf(previous) === 'undo' && stateOf(previous) !== 'deployed';
+    // An undo stores no baseline, so one that has not restored the sites leaves that of the release that it undoes.
+    const isOpenUndo = previous && kindOf(previous) === 'undo' && !hasRestoredSites(previous);
     const inherited = (isOpenUndo ? before(2) : previous) ?? NO_BASELINE;
     const working = new Set(inherited.workingAddresses);
     const responding = new Set([...inherited.respondingAddresses, ...taken]);
@@ -239,6 +239,11 @@ export class ReleaseVisits {
     }
     return undefined;
   }
+}
+
+function hasRestoredSites(undo: Release): boolean {
+  const isBroken = undo.verdict?.addresses.some(({ result }) => result === 'failed');
+  return stateOf(undo) === 'deployed' && !isBroken;
 }
 
 function pastOf(baseline: Baseline, { service, target }: Address): Past {

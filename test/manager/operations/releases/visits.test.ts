@@ -141,6 +141,18 @@ test('the release after a failed undo must restore the site too', async (t) => {
   t.regex((await ended(world)).message, /worked before this release/);
 });
 
+test('the release after an undo that has left the site down must restore it too', async (t) => {
+  const world = t.context;
+  await world.deploy([site(200)]);
+  await world.submit([site(0)], { atomic: true });
+  await world.cluster.run(8_000);
+  world.cluster.outside.statusOf = () => 0;
+  await ended(world);
+  t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy failed', '3 undo deployed']);
+  await world.submit([site(0)]);
+  t.regex((await ended(world)).message, /worked before this release/);
+});
+
 test('a release fails if the task behind an address exits for good', async (t) => {
   const world = t.context;
   await world.deploy([spec('web', 'web:200', { endpoint: PORT })]);
