@@ -10,9 +10,11 @@ import { optionalServices } from '../../../shared/project/wait/order.ts';
 import { printable } from '../../../shared/text/text.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
 import { awaitedPortsOf } from '../../model/routes/port-targets.ts';
+import { isLateToListen } from '../../model/routes/route-readiness.ts';
 import { kindOf } from '../../model/services/releases.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { isUpToDate } from '../../model/services/spec-change.ts';
+import { fallbackVersion } from '../../safety/working-version.ts';
 import type { ReadView } from '../../store/types.ts';
 import { type Failure, needsOf } from './step.ts';
 
@@ -28,6 +30,8 @@ const OUTAGE_MS = 6_000;
 const ERROR_MS = 30_000;
 /** The limit for a new port of a task that was already running. Its node has to look at the task's sockets. */
 const CLOSED_PORT_MS = 10_000;
+/** The limit for a task that opens no port while no task serves. It begins when the node has stopped waiting for the port. */
+const NO_PORT_MS = 60_000;
 
 /** Returns the times for the next call, and the failure for a fault that has reached its limit. */
 export function checkFaults(
@@ -71,6 +75,13 @@ export function faultsOf(view: ReadView, release: Release): Fault[] {
         isOutage ??= kindOf(release) !== 'undo' && !tasks.some(serves);
         const limitMs = isOutage && !GATEWAY_STATUSES.has(status) ? OUTAGE_MS : ERROR_MS;
         return [{ ...place, text: task.status?.message ?? '', limitMs }];
+      }
+      if (isLateToListen(task) && !listensElsewhere(task)) {
+        // A rollback must not interrupt an import, or a new image that converts the service's data.
+        const canRestore = !task.status?.importing && fallbackVersion(view, service)?.version;
+        isOutage ??= kindOf(release) !== 'undo' && !tasks.some(serves);
+        if (isOutage && canRestore && !isExcused)
+          return [{ ...place, text: task.status?.err ?? '', limitMs: NO_PORT_MS }];
       }
       const isKept = (task.meta?.createdAtMs ?? 0) < (release.meta?.createdAtMs ?? 0);
       if (!isKept || !task.status?.healthy) return [];

@@ -120,6 +120,28 @@ for (const [order, status, limitMs] of [
     t.deepEqual(world.images(), { web: 'web:1' });
   });
 
+for (const [title, order, importing, state] of [
+  ['has replaced the only old one', 'stop-first', false, 'failed'],
+  ['may be importing data', 'stop-first', true, 'deploying'],
+  ['runs beside an old one', 'start-first', false, 'deploying'],
+] as const)
+  test(`a release is ${state} after 60 s if a task without any port ${title}`, async (t) => {
+    const world = t.context;
+    const task = await deployFailing(world, order, 503);
+    const status = TaskStatus.fromPartial({
+      ...task.status,
+      importing,
+      closedPorts: { ports: [80] },
+      err: 'port 80 is closed',
+    });
+    const stored = world.store.get('task', task.id) as Task;
+    world.cluster.commit('test', [updateAction('task', { ...stored, status })]);
+    await world.cluster.run(59_000);
+    t.is(stateOf(world), 'deploying');
+    await world.cluster.run(2_000);
+    t.is(stateOf(world), state);
+  });
+
 for (const [title, status, db] of [
   ['status 503', 503, false],
   ['status 500 while the database starts', 500, true],
