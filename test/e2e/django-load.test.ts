@@ -1,11 +1,11 @@
 // Checks that visitors of examples/django only wait while Shoal replaces, restarts or moves its services. The site's
 // server mounts a volume, so each update stops it before the new one starts.
-import { mkdtemp, rm } from 'node:fs/promises';
+import { appendFile, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { LAUNCHER } from '../bench/compare/systems.ts';
-import { copyProject, loadDjangoImages, setVersion } from '../examples/django/project.ts';
+import { copyProject, loadDjangoImages, setVersion, TEMPLATE } from '../examples/django/project.ts';
 import { Site } from '../examples/django/site.ts';
 import { visitDuring } from '../examples/django/visitors.ts';
 import { TestCluster, until } from './support/cluster.ts';
@@ -97,6 +97,16 @@ for (let version = 1; version <= UPDATES; version++) {
     t.is(await site().title(), `Uploads v${version}`);
   });
 }
+
+test.serial(
+  'a version that returns status 500 is rolled back before a visitor gets it',
+  async (t) => {
+    await appendFile(join(project, TEMPLATE), '{% unknown %}');
+    const failing = () => t.throwsAsync(deploy, { message: /was rolled back/ });
+    t.deepEqual(await failuresDuring(t, failing), []);
+    t.is(await site().title(), `Uploads v${UPDATES}`);
+  },
+);
 
 test.serial('a drain of the other services loses no request', async (t) => {
   t.deepEqual(await failuresDuring(t, () => shoal('node', 'drain', 'h2', '--wait')), []);

@@ -8,6 +8,8 @@ import { TEST_CACHE } from '../../support/programs.ts';
 import { buildImages, IMAGES } from '../shop/deploy.ts';
 
 const EXAMPLE = join(import.meta.dirname, '../../../examples/django');
+/** The template of the home page, relative to the project. */
+export const TEMPLATE = 'uploads/templates/uploads/index.html';
 const ARCHIVES: readonly string[] = [
   ...['python', 'postgres'].map((name) => join(TEST_CACHE, 'django-images', `${name}.tar`)),
   ...['nginx', 'redis'].map((name) => join(IMAGES, `${name}.tar`)),
@@ -42,7 +44,6 @@ export async function setTitle(directory: string, title: string): Promise<void> 
 
 /** Changes the code of a copy, so that the title of its page ends with `version`. `web` and `worker` run that code. */
 export async function setVersion(directory: string, version: string): Promise<void> {
-  const path = 'uploads/templates/uploads/index.html';
-  const template = await readFile(join(EXAMPLE, path), 'utf8');
-  await writeFile(join(directory, path), template.replace('</title>', ` ${version}</title>`));
+  const template = await readFile(join(EXAMPLE, TEMPLATE), 'utf8');
+  await writeFile(join(directory, TEMPLATE), template.replace('</title>', ` ${version}</title>`));
 }
