@@ -89,7 +89,7 @@ export async function withTriedCopies(
 ): Promise<Readonly<{ findings: readonly Finding[]; refusals: readonly string[] }>> {
   const offered = findings
     .filter(isReplacement)
-    .filter((one) => one.code !== 'service-renamed' && !one.obstacle);
+    .filter((one) => (one.code !== 'service-renamed' || one.isAnonymous) && !one.obstacle);
   if (offered.length === 0) return { findings, refusals: [] };
   if (!offered.some((one) => one.stopsReplicas) && (await trial(false)).length === 0)
     return { findings, refusals: [] };

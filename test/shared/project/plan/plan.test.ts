@@ -815,6 +815,24 @@ test('a refusal suggests only the flags with which the managers accept a copy', 
   t.regex(refused, /"shoal cp .*\nWith --keep-data: shop_b has other data\n/);
 });
 
+test('the refusal of a rename does not suggest a copy that the managers would refuse', async (t) => {
+  const storage = (name: string) => ({ kind: 'volume', name, subpath: '' }) as const;
+  const rename = {
+    code: 'service-renamed',
+    service: 'shop_site',
+    former: 'shop_web',
+    path: '/data',
+    from: storage('shop_web_anon'),
+    to: storage('shop_b'),
+    isAnonymous: true,
+  } as const;
+  const tried = await withTriedCopies([rename], async () => ['several nodes have a copy']);
+  t.regex(
+    refusalText(tried.findings, tried.refusals) ?? '',
+    /at \/data, keep the service's name.\nWith --keep-data: several nodes have a copy\n/,
+  );
+});
+
 test('a refusal starts a service without replicas before it saves its data', (t) => {
   const [before, after] = [
     ['a:/x', 'b:/y'],
