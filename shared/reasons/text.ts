@@ -194,8 +194,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
     `no progress for ${seconds} s: task ${task}: ${error}`,
   'task-delayed': ({ task, cause }) => `task ${task}: ${reasonText(cause)}`,
   'node-disk-pressure': ({ node, pressure }) => `node ${node}: disk pressure: ${pressure}`,
-  'awaits-image': ({ task, image }) =>
-    `task ${task} keeps running until its node has pulled the image ${image}`,
+  'awaits-image': ({ task, image }) => `the image ${image}, while task ${task} keeps running`,
   'no-room-to-overlap': ({ cause }) =>
     `${reasonText(cause)}; start-first needs capacity for the old and the new task at once, so use the order stop-first`,
   'stop-refused': ({ cause }) => `more ready replicas: ${reasonText(cause)}`,

@@ -183,7 +183,7 @@ test('a download that hangs is reported, and fails at the deadline under a new l
   const { cluster, seen, status, update, periods } = await start(t, fields);
   await update({}, { afterMs: Number.POSITIVE_INFINITY, err: '' });
   await cluster.run(6_000);
-  t.regex(status()?.message ?? '', /app\.1 keeps running until its node has pulled .* app:2/);
+  t.regex(status()?.message ?? '', /waiting for the image app:2, while task app\.1 keeps/);
   await cluster.stopLeading();
   cluster.lead();
   await periods();
