@@ -15,6 +15,7 @@ import {
 import { hasComposeLifecycle } from '../../shared/model/service/lifecycle.ts';
 import { hasListened } from '../../shared/model/service/readiness.ts';
 import { restartPolicyOf } from '../../shared/model/service/restart-policy.ts';
+import { startsDatabase } from '../../shared/model/service/server-command.ts';
 import { isTrusted } from '../../shared/replication/record.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../model/nodes/node-state.ts';
 import { isOutwardOnly, needsInbound } from '../model/nodes/outward-only.ts';
@@ -48,12 +49,14 @@ export function awaitsReplacement(
 
 /**
  * Reports whether a task that Shoal stops in order to place it elsewhere gets a replacement. In a Compose file, `restart: "no"`
- * concerns only the exits of a server. A task without a port can be a script, which must not run twice.
+ * concerns only the exits of a server. Any other task can be a script, which must not run twice. An open port alone does
+ * not identify a server, because a script can listen for a debugger or for its metrics.
  */
 export function canBeMoved(task: Task): boolean {
   if (restartPolicyOf(task).condition !== 'none') return true;
-  const { serviceLabels, ports, status } = task;
-  const isServer = routesOfTask(task).length > 0 || ports.length > 0 || hasListened(task);
+  const { serviceLabels, ports, spec, status } = task;
+  const isDatabase = hasListened(task) && spec?.container && startsDatabase(spec.container);
+  const isServer = routesOfTask(task).length > 0 || ports.length > 0 || isDatabase === true;
   const hasExited = status?.state === TaskState.COMPLETE || status?.state === TaskState.FAILED;
   return hasComposeLifecycle(serviceLabels) && isServer && !hasExited;
 }
