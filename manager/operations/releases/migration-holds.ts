@@ -17,6 +17,9 @@ import { claimsOf, type Entry } from './plan.ts';
 /** What the services with the same image wait for. */
 type Migration = Omit<ReleaseNeed, 'service'> & Readonly<{ spec: ServiceSpec }>;
 
+/** Matches a name in the position of a host, as in `//db`, `user@db`, `host=db`, `-h db` and `db:5432`. */
+const HOST = /(?<=\/\/|@|host[= ]|-h )[\w.-]+|(?<![\w.-])[\w.-]+(?=[: ]\d)/g;
+
 /**
  * Returns `declared` and a dependency of each changed service on the migrations that run its image. A dependency that
  * would close a cycle is omitted, so of two services with `pre_start` steps, the first entry holds the second.
@@ -86,15 +89,16 @@ function mayBeNeededBy(view: ReadView, migration: ServiceSpec, entry: Entry): bo
   if (hasDatabaseFiles(spec)) return true;
   if (live !== undefined && replicaTasks(view, live.id).some(isWorking)) return false;
   const key = name.slice(`${spec?.labels[STACK_LABEL]}_`.length);
-  const host = `(${name}|${key})`.replaceAll('.', '\\.');
-  const address = new RegExp(
-    `(//|@|host[= ]|-h )${host}(?![\\w.-])|(?<![\\w.-])${host}[: ]\\d`,
-    'i',
-  );
-  return [migration.task?.container, ...preStartSteps(migration)].some(
-    (process) =>
-      process && address.test([...process.command, ...process.args, ...process.env].join(' ')),
-  );
+  const hosts = hostsNamedBy(migration);
+  return [name, key].some((one) => hosts.includes(one.toLowerCase()));
+}
+
+/** Returns the host names in the commands and variables of a migration, in lowercase. */
+function hostsNamedBy(migration: ServiceSpec): string[] {
+  return [migration.task?.container, ...preStartSteps(migration)].flatMap((process) => {
+    const words = process ? [...process.command, ...process.args, ...process.env] : [];
+    return words.join(' ').toLowerCase().match(HOST) ?? [];
+  });
 }
 
 /** Returns the order of the services that take over a port or a route, which a hold must not reverse. */

@@ -119,6 +119,7 @@ const CASES: readonly (readonly [string, ServiceSpec[], string[], string[]])[] =
   ['an optional job', [job('migrate'), app('web'), app('worker')], ['web migrate completed?'], ['worker migrate completed?']],
   ['a database with the image of a step', [app('web', steps('postgres:17')), spec('db', 'postgres:17', POSTGRES)], [], []],
   ['a new server that a step connects to', [app('web', steps('', ['load', 'http://search:9200'])), app('search'), app('load')], [], ['load web']],
+  ['servers in other forms of an address', [app('web', steps('', ['x://u:p@One/db', 'HOST=shop_two', '-h', 'three', 'four', '80', '//five-a'])), ...['one', 'two', 'three', 'four', 'five'].map((key) => app(key))], [], ['five web']],
 ];
 
 for (const [title, specs, declared, added] of CASES) {
