@@ -229,18 +229,19 @@ export async function fail(
     failedTaskId: failure.taskId,
     finishedAtMs: clock.now(),
   };
-  const ending = failure.undoes ? 'undone' : 'failed';
-  const ended = withVerdict(store, { ...release, ...fields }, ending, visited);
+  const stopped = { ...release, ...fields };
   const message = failure.message.slice(0, MAX_MESSAGE);
   if (!failure.undoes) {
+    const ended = withVerdict(store, stopped, 'failed', visited);
     const { actions, warnings } = failedVersions(store, ended);
     const warned = { ...ended, warnings: [...ended.warnings, ...warnings] };
     await writer.write([stateAction(warned, 'failed', message), ...actions]);
     return;
   }
-  const failed = stateAction(ended, 'failed', message);
   const files = draftOf(deps);
-  const plan = await planUndo(files, draftOf(files), ended, storedReleases(store, stack), found);
+  const plan = await planUndo(files, draftOf(files), stopped, storedReleases(store, stack), found);
+  const ended = withVerdict(store, stopped, { undo: plan.entries }, visited);
+  const failed = stateAction(ended, 'failed', message);
   const recorder = new Recorder(files.store, random, stack);
   const timeoutMs = Math.max(release.timeoutMs, MIN_UNDO_TIMEOUT_MS);
   const undo = recorder.release(plan, {

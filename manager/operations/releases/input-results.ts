@@ -17,15 +17,21 @@ import type { ReadView } from '../../store/types.ts';
 import { specOf } from './history.ts';
 import { keptBinds, keptReason } from './kept-files.ts';
 import { observe } from './observe.ts';
+import type { Entry } from './plan.ts';
 
-/** How a release ends. `ready` means that it has no service left to wait for, and `stopped` that it was cancelled or superseded. */
-export type Ending = 'ready' | 'failed' | 'undone' | 'stopped';
+/**
+ * How a release ends. `ready` means that it has no service left to wait for, and `stopped` that it was cancelled or
+ * superseded. `undo` has the plan that rolls a failed release back.
+ */
+export type Ending = 'ready' | 'failed' | 'stopped' | Readonly<{ undo: readonly Entry[] }>;
 
 type Outcome = Readonly<{
   result: InputResultJson['Result'];
   severity: ResultSeverity;
   reason: string;
 }>;
+
+const NOT_UNDONE: Outcome = { result: 'held', severity: 'none', reason: 'the rollback keeps it' };
 
 const SHIPPED_FILES = 'shipped files at';
 
@@ -52,13 +58,15 @@ export function inputResults(view: ReadView, release: Release, ending: Ending): 
     const [ofKept, ofReplaced] = [false, true].map((isReplaced) =>
       outcomeOf(view, release, entry, ending, isReplaced),
     );
+    const isLeft = leftByUndo(entry, wanted, ending);
     const results = new Map<string, InputResult>();
     const kept = entry.applied ? keptBinds(view, release, entry) : [];
     const changedTargets = new Set<string | undefined>();
     for (const key of differingKeys(base, wanted)) {
       const { setting = '', item } = wanted.get(key) ?? base.get(key) ?? {};
       const kind = KINDS.get(setting) ?? 'setting';
-      const outcome = replaced.includes(key) ? withSeverityOf(kind, ofReplaced, ending) : ofKept;
+      const ofPresent = isLeft(key) ? NOT_UNDONE : ofKept;
+      const outcome = replaced.includes(key) ? withSeverityOf(kind, ofReplaced, ending) : ofPresent;
       // A new service has all settings, and its image has their result.
       const isListed = entry.action === 'update' && !TRANSIENT_SETTINGS.includes(setting);
       if (outcome === undefined || (kind === 'setting' && !isListed)) continue;
@@ -102,6 +110,16 @@ export function skippedResults(skipped: readonly InputResult[]): InputResult[] {
   });
 }
 
+/** Returns a function that reports whether a service still has one of the `wanted` inputs after the undo of its release. */
+function leftByUndo({ name, applied }: ReleaseService, wanted: Parts, ending: Ending) {
+  const undo =
+    typeof ending === 'object' ? ending.undo.find((one) => one.name === name) : undefined;
+  // A service that runs once is never rolled back, although it can be the one that has failed.
+  if (!applied || undo?.spec === undefined || undo.runsOnce) return () => false;
+  const reverted = differingKeys(wanted, inputsOf(undo.spec));
+  return (key: string) => !reverted.includes(key);
+}
+
 /** An operator can tune a setting, such as a limit, during a release. That is no reason to roll the release back. */
 function withSeverityOf(kind: string, replaced: Outcome | undefined, ending: Ending) {
   const isTuned = replaced !== undefined && kind === 'setting' && ending === 'ready';
@@ -135,7 +153,7 @@ function outcomeOf(
     reason,
   });
   if (!entry.applied) return missing('the release ended first');
-  if (ending === 'undone') return missing('the release is rolled back');
+  if (typeof ending === 'object') return missing('the release is rolled back');
   const state = observe(view, entry, release);
   if (state === undefined) return missing('the service was removed');
   if (isReplaced)

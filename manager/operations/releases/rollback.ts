@@ -33,9 +33,10 @@ import {
 import { keptDataFindings } from './plan-facts.ts';
 import { restoredSpec } from './restored-spec.ts';
 import { type ReturnRules, returnRefusals } from './rollback-checks.ts';
+import { knownPasswords, withRotatedPasswords } from './rotated-passwords.ts';
 import type { FoundSources } from './sources.ts';
 import { reversedConversions } from './transfers.ts';
-import { convertedDatabases, heldInput, withRotatedPasswords } from './undo-exceptions.ts';
+import { convertedDatabases, heldInput } from './undo-exceptions.ts';
 import { storedVerdict } from './verdict.ts';
 
 /** The state to which a stack returns. */
@@ -149,7 +150,11 @@ export async function planUndo(
     .filter((entry) => isStillOwn(store, entry));
   const all = new Map(changed.map(({ name }) => [name, earlierOf(name)]));
   const databases = convertedDatabases(store, failed, all);
-  const passwords = withRotatedPasswords(all, (name) => store.byName('service', name)?.spec);
+  const passwords = withRotatedPasswords(
+    all,
+    (name) => store.byName('service', name)?.spec,
+    knownPasswords(store, failed.stack),
+  );
   const isUndone = (name: string) => !databases.services.has(name);
   const planned = await planReturn(files, actor, failed, {
     target: undefined,

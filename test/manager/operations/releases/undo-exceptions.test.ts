@@ -1,8 +1,10 @@
 // Tests which failed releases are rolled back by default, and which of their changes stay.
 
 import test from 'ava';
-import { withRotatedPasswords } from '../../../../manager/operations/releases/undo-exceptions.ts';
+import { valuesActions } from '../../../../manager/model/services/stack-values.ts';
+import { withRotatedPasswords } from '../../../../manager/operations/releases/rotated-passwords.ts';
 import { type Release, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { StackValues } from '../../../../shared/gen/shoal/v1/releases.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
 const DEFAULT = { atomic: undefined };
@@ -83,6 +85,34 @@ test('an undo reverts a database whose new image no node can run', async (t) => 
   t.deepEqual(world.images(), { db: 'mariadb:10.11' });
 });
 
+test('an undo keeps the passwords of the stack in any variable, and the failed release lists them as held', async (t) => {
+  const world = await StackFixture.start();
+  const withEnv = (key: string, image: string, ...env: string[]) =>
+    spec(key, image, { task: { container: { env } } });
+  const db = withEnv('db', 'postgres:17', 'POSTGRES_PASSWORD=of-db');
+  const other = withEnv('other', 'postgres:17', 'POSTGRES_PASSWORD=postgres');
+  const names = ['A', 'B', 'C', 'D', 'E'];
+  await world.deploy([db, other, withEnv('web', 'web:1', ...names.map((name) => `${name}=old`))]);
+  const variables = { SALT: 'drawn', MAIL_PASSWORD: 'stored', MODE: 'fast' };
+  const values = StackValues.fromPartial({ variables, generated: ['SALT'] });
+  world.cluster.commit('test', valuesActions(world.store, 'shop', values, 'values'));
+  const env = ['A=of-db', 'B=drawn', 'C=stored', 'D=fast', 'E=postgres'];
+  const undo = await world.deploy([db, other, withEnv('web', 'bad', ...env)], DEFAULT);
+  t.deepEqual(world.service('web')?.spec?.task?.container?.env, [
+    ...env.slice(0, 3),
+    'D=old',
+    'E=old',
+  ]);
+  t.deepEqual(heldOf(undo), ['shop_web A,B,C']);
+  t.deepEqual(
+    world
+      .history()[1]
+      ?.verdict?.inputs.map(({ result, names }) => `${result} ${names}`)
+      .sort(),
+    ['held A,B,C', 'not-applied D,E', 'not-applied bad'],
+  );
+});
+
 /** Each row has the words before a release, after it and after its undo. A word with `=` is a variable, and others are arguments. */
 for (const [before, after, undone] of [
   ['MODE=a', 'MODE=b', 'MODE=a'],
@@ -103,6 +133,12 @@ for (const [before, after, undone] of [
   ],
   ['PASS=old DSN=host=db;pw=old', 'PASS=new DSN=host=db;pw=new', 'PASS=new DSN=host=db;pw=new'],
   ['PASS=a NAME=banana', 'PASS=b NAME=bob', 'PASS=b NAME=banana'],
+  ['DB_PWD=old PWD=/a', 'DB_PWD=new PWD=/b', 'DB_PWD=new PWD=/a'],
+  ['LOGIN=old MODE=a', 'LOGIN=generated MODE=b', 'LOGIN=generated MODE=a'],
+  ['DSN=db;pw=old;a', 'DSN=db;pw=generated;a', 'DSN=db;pw=generated;a'],
+  ['DSN=db;pw=generated', 'DSN=other;pw=generated', 'DSN=db;pw=generated'],
+  ['--auth old a', '--auth generated b', '--auth generated a'],
+  ['NAME=bit LOGIN=old', 'NAME=bxt LOGIN=x', 'NAME=bit LOGIN=x'],
 ] as const) {
   test(`withRotatedPasswords() returns from ${after} to ${undone}`, (t) => {
     const specOf = (text: string) => {
@@ -111,7 +147,11 @@ for (const [before, after, undone] of [
       );
       return spec('web', 'web', { task: { container: { env, args } } });
     };
-    const { specs } = withRotatedPasswords(new Map([['web', specOf(before)]]), () => specOf(after));
+    const { specs } = withRotatedPasswords(
+      new Map([['web', specOf(before)]]),
+      () => specOf(after),
+      ['generated', 'x'],
+    );
     t.deepEqual(specs.get('web'), specOf(undone));
   });
 }
