@@ -8,6 +8,7 @@ import { runsToCompletion } from '../../../shared/model/jobs/jobs.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { partitionPolicyOf } from '../../../shared/model/service/partition.ts';
+import { startsDatabase } from '../../../shared/model/service/server-command.ts';
 import { isWithin } from '../../../shared/model/volume/bind-paths.ts';
 import { writtenMounts } from '../../../shared/model/volume/incomplete-data.ts';
 import type { ContainerConfig, Runtime } from '../../containers/runtime/types.ts';
@@ -31,6 +32,12 @@ const MAX_PROCESSES = 32;
 const SEARCH_MS = 5_000;
 /** A process that has written nothing by then is not importing. It is often a worker that has the image of a server. */
 const FIRST_WRITE_MS = 30_000;
+/** Replaces `MAX_IMPORT_MS` for a database server that keeps writing. */
+const MAX_DATABASE_IMPORT_MS = 6 * 3_600_000;
+const PROGRESS_CHECK_MS = 60_000;
+/** With these options, a database never opens a TCP port, so its writes do not indicate an import. */
+const SOCKET_ONLY =
+  /--skip[-_]networking|listen[-_]addresses=(['"]{2}|localhost|127\.0\.0\.1)?(\s|$)|--port[= ]0\b/;
 const POLL_INTERVALS = { firstMs: 50, lastMs: 1_000 };
 
 export function canInitializeData(task: Task): boolean {
@@ -46,6 +53,14 @@ export function importPorts(task: Task, exposed: readonly string[]): string[] {
   return partitionPolicyOf(task.serviceLabels).kind === 'stop-after'
     ? []
     : exposed.map(withProtocol).filter(isTcp);
+}
+
+/** Returns the maximum time from a task's start for which its import delays a stop. */
+export function importLimitMs({ spec }: Task): number {
+  const container = spec?.container;
+  if (container === undefined || !startsDatabase(container)) return MAX_IMPORT_MS;
+  const isSocketOnly = SOCKET_ONLY.test([...container.command, ...container.args].join(' '));
+  return isSocketOnly ? MAX_IMPORT_MS : MAX_DATABASE_IMPORT_MS;
 }
 
 /** Returns the host paths of a task's data that are still empty. Call it before the container is created. */
@@ -65,19 +80,22 @@ export async function newDataPaths(
 }
 
 /**
- * Returns the targets of the new data that a container itself has written to. If another container can have written there,
+ * Returns the targets of the new data that a container itself has written to since `sinceMs`. If another container can have written there,
  * only a file that the container has open shows that. Files from the image keep their older times.
  */
-export async function ownWrites(config: ContainerConfig, deps: WriteDeps): Promise<string[]> {
-  const { id, createdAtMs, newDataPaths: paths = [] } = config;
+export async function ownWrites(
+  config: ContainerConfig,
+  deps: WriteDeps,
+  sinceMs = config.createdAtMs,
+): Promise<string[]> {
+  const { id, newDataPaths: paths = [] } = config;
   const writable = ({ mounts }: ContainerConfig) =>
     mounts.flatMap((mount) =>
       (mount.type === 'volume' || mount.type === 'bind') && !mount.readOnly ? mount : [],
     );
   const others = (await deps.runtime.list())
     .filter(
-      ({ config, state }) =>
-        config.id !== id && (state.pid > 0 || state.finishedAtMs > createdAtMs),
+      ({ config, state }) => config.id !== id && (state.pid > 0 || state.finishedAtMs > sinceMs),
     )
     .flatMap(({ config }) => writable(config));
   const isOpen = async (target: string) => {
@@ -93,9 +111,7 @@ export async function ownWrites(config: ContainerConfig, deps: WriteDeps): Promi
       const isShared = others.some(
         (other) => isWithin(other.source, source) || isWithin(source, other.source),
       );
-      return (await (isShared ? isOpen(target) : deps.hasNewFiles(source, createdAtMs)))
-        ? target
-        : [];
+      return (await (isShared ? isOpen(target) : deps.hasNewFiles(source, sinceMs))) ? target : [];
     });
   return (await Promise.all(written)).flat();
 }
@@ -104,8 +120,8 @@ type Options = Readonly<{
   task: Task;
   ports: readonly string[];
   readPorts: ReadPorts;
-  /** Reports whether the process itself has written to its new data. */
-  isWriting: () => Promise<boolean>;
+  /** Reports whether the process itself has written to its new data, by default since its creation. */
+  isWriting: (sinceMs?: number) => Promise<boolean>;
   clock: Clock;
   /** How long the process has already been running. */
   ranMs: number;
@@ -122,11 +138,16 @@ export async function untilImported(options: Options): Promise<boolean> {
   const startedAtMs = clock.monotonicMs() - options.ranMs;
   const counts = (port: string) =>
     usesHostNetwork(task.spec) ? ports.includes(port) : isTcp(port);
+  const limitMs = importLimitMs(task);
   let hasWritten = false;
+  let checkAtMs = MAX_IMPORT_MS;
   for (let polls = 1; !signal.aborted; polls += 1) {
     if ([...(await readPorts())].some(counts)) return true;
     const ranMs = clock.monotonicMs() - startedAtMs;
-    if (ranMs >= MAX_IMPORT_MS) break;
+    if (ranMs >= checkAtMs) {
+      if (ranMs >= limitMs || !(await isWriting(clock.now() - MAX_IMPORT_MS))) break;
+      checkAtMs = ranMs + PROGRESS_CHECK_MS;
+    }
     if (ranMs >= FIRST_WRITE_MS - SEARCH_MS) hasWritten ||= await isWriting();
     if (!hasWritten && ranMs >= FIRST_WRITE_MS) break;
     await sleepOrAbort(clock, doubledMs(polls, POLL_INTERVALS), signal);

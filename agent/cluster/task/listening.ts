@@ -1,11 +1,14 @@
 import { doubledMs } from '../../../shared/async/backoff.ts';
 import { type Clock, sleepOrAbort } from '../../../shared/clock.ts';
-import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { ContainerSpec, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { routePorts } from '../../../shared/model/http/routes.ts';
 import { routesOfTask } from '../../../shared/model/http/service-routes.ts';
 import { usesHostNetwork } from '../../../shared/model/network/host-network.ts';
+import { databaseOfDirectory } from '../../../shared/model/service/databases.ts';
 import { MAX_STARTUP_MS } from '../../../shared/model/service/readiness.ts';
+import { runsOtherProgram } from '../../../shared/model/service/server-command.ts';
 import { addressPattern, ESTABLISHED, LISTEN, LOOPBACK_ADDRESS } from '../../host/socket-table.ts';
+import type { ImageConfig } from '../../image/types.ts';
 
 /**
  * Returns the ports that a process listens on, such as "80/tcp". The set is empty if the process has exited. While the
@@ -82,6 +85,18 @@ export function expectedPorts(task: Task, exposed: readonly string[]): ExpectedP
   if (published.length > 0) return { ports: new Set(published), arePublished: true, ...earlier };
   if (task.networks.length === 0) return undefined;
   return { ports: new Set(exposed.map(withProtocol)), arePublished: false, ...earlier };
+}
+
+/**
+ * Reports whether the ports that an image exposes apply to a container. They belong to the image's command, but a script
+ * that writes to the directory of a database probably starts that database.
+ */
+export function runsImageServer(container: ContainerSpec, image: ImageConfig | undefined): boolean {
+  const usual = { command: image?.entrypoint ?? [], args: image?.cmd ?? [] };
+  return (
+    !runsOtherProgram(container, usual) ||
+    container.mounts.some(({ target, readOnly }) => !readOnly && databaseOfDirectory(target))
+  );
 }
 
 /**

@@ -1,6 +1,5 @@
 import { ShoalError } from '../../../shared/errors.ts';
 import { TaskState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { MAX_IMPORT_MS } from '../../../shared/model/http/stop-time.ts';
 import type { Reason, ReasonOf } from '../../../shared/reasons/codes.ts';
 import { errorFields, messageFields } from '../../../shared/reasons/write.ts';
 import { unreachable } from '../../../shared/unreachable.ts';
@@ -84,7 +83,7 @@ export type Progress = Readonly<
   | { kind: 'initializing'; output: string }
   | { kind: 'healthy' }
   /** The task has to stop, but keeps running until it listens on one of the ports. */
-  | { kind: 'awaits-import'; ports: readonly string[] }
+  | { kind: 'awaits-import'; ports: readonly string[]; limitMs: number }
   | { kind: 'drain-slow'; nodes: string }
 >;
 
@@ -190,7 +189,7 @@ export function step(state: RunnerState, event: RunnerEvent, isStopRequested: bo
       if (event.kind === 'initializing')
         return transitionTo(state, initializing(pid, event.output));
       if (event.kind === 'awaits-import')
-        return transitionTo(state, awaitsImport(pid, state.isReported, event.ports));
+        return transitionTo(state, awaitsImport(pid, state.isReported, event));
       if (event.kind === 'stop-requested') {
         const { kind: _, ...cause } = event;
         return transitionTo({ phase: 'draining', pid, ...cause });
@@ -297,11 +296,15 @@ function initializing(pid: number, output: string): Report {
   return { ...STARTING, pid, error: { code: 'initializing', output: summary(output) } };
 }
 
-function awaitsImport(pid: number, isReported: boolean, ports: readonly string[]): Report {
+function awaitsImport(
+  pid: number,
+  isReported: boolean,
+  { ports, limitMs }: Readonly<{ ports: readonly string[]; limitMs: number }>,
+): Report {
   const error: Reason = {
     code: 'awaits-import',
     ports: ports.join(' or '),
-    minutes: MAX_IMPORT_MS / 60_000,
+    minutes: limitMs / 60_000,
   };
   return { ...(isReported ? RUNNING : STARTING), message: 'stopping', error, pid };
 }

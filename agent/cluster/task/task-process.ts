@@ -10,11 +10,7 @@ import {
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { KILLED_EXIT_CODE } from '../../../shared/model/container/signal.ts';
-import {
-  MAX_IMPORT_MS,
-  remainingGraceMs,
-  stopGraceMs,
-} from '../../../shared/model/http/stop-time.ts';
+import { remainingGraceMs, stopGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
 import type { Diagnosis, Reason } from '../../../shared/reasons/codes.ts';
@@ -28,8 +24,20 @@ import type { DataPlane } from '../../network/model/types.ts';
 import { containerSpec } from './container-config.ts';
 import type { Drain } from './drain.ts';
 import { type Evidence, type FailedProbe, withProbe } from './health-diagnosis.ts';
-import { importPorts, ownWrites, untilImported, type WriteDeps } from './import-watch.ts';
-import { expectedPorts, type ReadPendingInput, type ReadPorts, untilReady } from './listening.ts';
+import {
+  importLimitMs,
+  importPorts,
+  ownWrites,
+  untilImported,
+  type WriteDeps,
+} from './import-watch.ts';
+import {
+  expectedPorts,
+  type ReadPendingInput,
+  type ReadPorts,
+  runsImageServer,
+  untilReady,
+} from './listening.ts';
 import type { LoadBalancerSync } from './load-balancer-sync.ts';
 import type { CheckResult, PortCheck } from './port-check.ts';
 import { type PortFinding, PortWatch } from './port-watch.ts';
@@ -92,6 +100,16 @@ const WAIT_RETRY_MS = 200;
  */
 const UNHEALTHY_DRAIN_MS = 300;
 
+/** Exists while a process may be importing its new data. */
+type DataImport = {
+  readonly ports: readonly string[];
+  /** Resolves to whether the process listens afterwards. */
+  readonly ended: Promise<boolean>;
+  readonly isWriting: () => Promise<boolean>;
+  /** True if the process is the image's server, or a stop has found that it has written to the data. */
+  isLikely: boolean;
+};
+
 /** Monitors, drains and stops the main process of a task's container. */
 export class TaskProcess {
   /** Whether the process is stopped because the task whose network it shares has stopped. */
@@ -110,8 +128,7 @@ export class TaskProcess {
   #evidence: Evidence | undefined;
   #server: Diagnosis | undefined;
   #isUnchecked = false;
-  /** Set while the process may be importing its new data. `ended` resolves to whether it listens afterwards. */
-  #dataImport: Readonly<{ ports: readonly string[]; ended: Promise<boolean> }> | undefined;
+  #dataImport: DataImport | undefined;
   /** Reports whether the process may still be filling its new data. That ends when it listens or, without a port, is healthy. */
   #isInitializing = () => false;
   #onFirstHealthy: () => void = () => undefined;
@@ -143,7 +160,7 @@ export class TaskProcess {
   }
 
   get isImporting(): boolean {
-    return this.#dataImport !== undefined;
+    return this.#dataImport?.isLikely === true;
   }
 
   /** The targets of the empty mounts that the process was filling when it failed. */
@@ -218,7 +235,9 @@ export class TaskProcess {
     const image = config && (await this.#deps.images.get(config.imageId))?.config;
     const readPorts = portReader(pid);
     const exposed = task().ignoresExposed ? [] : (image?.exposedPorts ?? []);
-    if (config?.newDataPaths?.length) this.#watchImport(config, exposed, readPorts, uptimeMs);
+    const isServer = runsImageServer(containerSpec(task()), image);
+    if (config?.newDataPaths?.length)
+      this.#watchImport(config, { exposed, isServer }, readPorts, uptimeMs);
     const portWatch = new PortWatch({
       task,
       readPorts,
@@ -229,7 +248,7 @@ export class TaskProcess {
       onChange,
     });
     this.#portWatch = portWatch;
-    const expected = expectedPorts(task(), exposed);
+    const expected = expectedPorts(task(), isServer ? exposed : []);
     void watchForServer({
       ports: serverPorts(task(), image?.exposedPorts ?? []),
       readPorts,
@@ -358,8 +377,8 @@ export class TaskProcess {
   }
 
   /** Returns undefined if the writes are unknown. */
-  #ownWrites(config: ContainerConfig): Promise<string[] | undefined> {
-    return ownWrites(config, this.#deps).catch((error: unknown) => {
+  #ownWrites(config: ContainerConfig, sinceMs?: number): Promise<string[] | undefined> {
+    return ownWrites(config, this.#deps, sinceMs).catch((error: unknown) => {
       this.#deps.log.warn('cannot check the writes of a task', { error: messageOf(error) });
       return undefined;
     });
@@ -367,7 +386,7 @@ export class TaskProcess {
 
   #watchImport(
     config: ContainerConfig,
-    exposed: readonly string[],
+    { exposed, isServer }: Readonly<{ exposed: readonly string[]; isServer: boolean }>,
     readPorts: ReadPorts,
     ranMs: number,
   ): void {
@@ -376,17 +395,19 @@ export class TaskProcess {
     const ports = importPorts(task, exposed);
     let isImported = false;
     this.#isInitializing = () =>
-      ranMs < MAX_IMPORT_MS && !(ports.length > 0 ? isImported : this.#wasHealthy());
+      ranMs < importLimitMs(task) && !(ports.length > 0 ? isImported : this.#wasHealthy());
     if (ports.length === 0) {
       this.#onFirstHealthy = () => void this.#recordInitialized();
       return;
     }
     const { signal } = this.#exited;
+    const isWriting = async (sinceMs?: number) =>
+      (await this.#ownWrites(config, sinceMs))?.length !== 0;
     const ended = untilImported({
       task,
       ports,
       readPorts,
-      isWriting: async () => (await this.#ownWrites(config))?.length !== 0,
+      isWriting,
       clock,
       ranMs,
       signal,
@@ -397,7 +418,7 @@ export class TaskProcess {
       void this.#recordInitialized();
       this.#options.onImportEnded();
     });
-    this.#dataImport = { ports, ended };
+    this.#dataImport = { ports, ended, isWriting, isLikely: isServer };
   }
 
   /** Stores that the data is initialized, so that an agent that finds the container after a reboot does not doubt it. Never rejects. */
@@ -412,10 +433,13 @@ export class TaskProcess {
 
   /** Delays a requested stop while the process may be importing. Returns true if it has waited until the process listens. */
   async #waitForImport(): Promise<boolean> {
-    const { removal, onProgress } = this.#options;
-    if (this.#dataImport === undefined || removal.aborted) return false;
-    const { ports, ended } = this.#dataImport;
-    onProgress({ kind: 'awaits-import', ports });
+    const { removal, task, onProgress } = this.#options;
+    const dataImport = this.#dataImport;
+    if (dataImport === undefined || removal.aborted) return false;
+    dataImport.isLikely ||= await dataImport.isWriting();
+    if (!dataImport.isLikely) return false;
+    const { ports, ended } = dataImport;
+    onProgress({ kind: 'awaits-import', ports, limitMs: importLimitMs(task()) });
     return Promise.race([ended, aborted(removal).then(() => false)]);
   }
 

@@ -8,7 +8,10 @@ import { routesOfTask } from './service-routes.ts';
 /** Docker's default stop grace period. */
 const DEFAULT_GRACE_MS = 10_000;
 
-/** Maximum time from a task's start for which the import into its new data delays a stop. It is below the timeout of a reboot. */
+/**
+ * Maximum time from a task's start for which the import into its new data delays a stop. It is below the timeout of a reboot.
+ * A database server that keeps writing gets longer. Its successor then waits as for any other writer of its data.
+ */
 export const MAX_IMPORT_MS = 300_000;
 
 export function stopGraceMs(task: Task): number {

@@ -89,6 +89,18 @@ export function likenessOf(own: Invocation, replica: Invocation): 'same' | 'opti
   return isOther ? 'other' : 'options';
 }
 
+/**
+ * Reports whether a container runs other programs than its image does by default, as a worker with the image of a web
+ * server does. `usual` has the image's entrypoint and command.
+ */
+export function runsOtherProgram(own: Invocation, usual: Invocation): boolean {
+  const keepsEntrypoint = own.command.length === 0;
+  // Options configure the image's server, and so do all arguments if the image has no command of its own.
+  if (keepsEntrypoint && (areOptions(own.args) || areOptions(usual.args))) return false;
+  if (startsDatabase({ image: '', ...own })) return false;
+  return likenessOf(keepsEntrypoint ? { ...own, command: usual.command } : own, usual) === 'other';
+}
+
 const isOption = (word: string) => word.startsWith('-');
 const isScriptFlag = (word: string) => /^-[a-z]*c$/.test(word);
 const areOptions = ([first]: Words) => first === undefined || isOption(first);

@@ -4,11 +4,7 @@ import { eventedRuntime } from '../../../../agent/containers/events/evented-runt
 import { LocalEventBus } from '../../../../agent/containers/events/events.ts';
 import type { Container } from '../../../../agent/containers/runtime/types.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
-import {
-  type LocalVolumeUse,
-  type Task,
-  TaskState,
-} from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type LocalVolumeUse, Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { isTerminal } from '../../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../../shared/reasons/read.ts';
@@ -1092,10 +1088,13 @@ test('a pre_start step that may have run fails instead of getting a second conta
 const VOLUME = '/volumes/data';
 
 /** Starts a task whose image exposes a port, and whose health check passes at once. */
-async function importing(task = database(), { isNew = true, exposedPorts = ['5432/tcp'] } = {}) {
+async function importing(
+  task = database(),
+  { isNew = true, exposedPorts = ['5432/tcp'], cmd = ['server'] } = {},
+) {
   const parts = setUp();
   const { images, written, clock, runtime } = parts;
-  images.image = { ...images.image, config: { ...images.image.config, exposedPorts } };
+  images.image = { ...images.image, config: { ...images.image.config, exposedPorts, cmd } };
   if (!isNew) written.add(VOLUME);
   const runner = new TaskRunner(parts.deps, task, undefined);
   await clock.advance(1_500);
@@ -1118,11 +1117,56 @@ test('a planned stop waits until a healthy task with new data listens', async (t
   t.like(reports.at(-1), { state: TaskState.SHUTDOWN, err: '', importing: undefined });
 });
 
+/** Returns a task with a volume and without a health check, whose command replaces that of its image. */
+function worker(mount: object = DATA): Task {
+  const task = database(COMPOSE, mount);
+  const container = { ...task.spec?.container, args: ['worker'], healthcheck: undefined };
+  return Task.fromPartial({ ...task, spec: { ...task.spec, container } });
+}
+
+test("a first task with another command awaits neither the image's port nor an import", async (t) => {
+  const { reports, written, clock, stopAndWait } = await importing(worker());
+  written.clear();
+  await clock.advance(2_000);
+  t.like(reports.at(-1), { state: TaskState.RUNNING, healthy: true });
+  t.false(reports.some((one) => one.importing || /5432/.test(one.message + one.err)));
+  t.true(await stopAndWait(1_000));
+});
+
+test("a script with the directory of a database counts as the image's server", async (t) => {
+  const { reports } = await importing(worker({ ...DATA, target: '/var/lib/mysql' }));
+  t.like(reports.at(-1), { importing: true });
+});
+
+test('a task with another command that has written to its new data stops only once it listens', async (t) => {
+  const { reports, listening, stopAndWait } = await importing(worker());
+  t.false(await stopAndWait(120_000));
+  t.like(reports.at(-1), { importing: true });
+  listening.add('5432/tcp');
+  t.true(await stopAndWait(2_000));
+});
+
 test('the wait for an import ends five minutes after the start', async (t) => {
   const { stopAndWait } = await importing();
   t.false(await stopAndWait(295_000));
   t.true(await stopAndWait(5_000));
 });
+
+for (const [args, waits] of [
+  [['postgres'], true],
+  [['postgres', '-c', 'listen_addresses='], false],
+] as const) {
+  test(`the import of "${args.join(' ')}" ${waits ? 'delays a stop while it writes' : 'ends after five minutes'}`, async (t) => {
+    const task = database();
+    const container = { ...task.spec?.container, args: [...args] };
+    const { written, stopAndWait } = await importing(
+      Task.fromPartial({ ...task, spec: { ...task.spec, container } }),
+    );
+    t.is(await stopAndWait(400_000), !waits);
+    written.clear();
+    t.true(await stopAndWait(62_000));
+  });
+}
 
 test('the wait for an import ends if the task has written nothing after 30 s', async (t) => {
   const { written, stopAndWait } = await importing();

@@ -1,5 +1,9 @@
 import test from 'ava';
-import { likenessOf, startsDatabase } from '../../../../shared/model/service/server-command.ts';
+import {
+  likenessOf,
+  runsOtherProgram,
+  startsDatabase,
+} from '../../../../shared/model/service/server-command.ts';
 import { splitCommand } from '../../../../shared/project/compose/command-words.ts';
 
 /** Reads `ENTRYPOINT :: ARGUMENTS`, or only the arguments. */
@@ -178,4 +182,21 @@ test("likenessOf() compares a command with the replica's main process", (t) => {
     ['', 'env ::', 'other'],
   ] as const)
     t.is(likenessOf(invocation(own), invocation(replica)), expected, `${own} beside ${replica}`);
+});
+
+test('runsOtherProgram() distinguishes a worker from the server of its image', (t) => {
+  const gunicorn = 'gunicorn site.wsgi --bind :8000';
+  for (const [own, usual, isOther] of [
+    ['', gunicorn, false],
+    ['celery -A site worker', gunicorn, true],
+    ['celery -A site worker', `/entrypoint.sh :: ${gunicorn}`, true],
+    ['celery :: worker', `/entrypoint.sh :: ${gunicorn}`, true],
+    [`sh -c 'migrate && exec gunicorn site.wsgi -w 4'`, gunicorn, false],
+    ['node worker.js', 'node server.js', true],
+    ['-c max_connections=5', 'docker-entrypoint.sh :: postgres', false],
+    ['redis-server /etc/redis.conf', 'docker-entrypoint.sh :: redis-server', false],
+    ['start-dev', 'kc.sh ::', false],
+    ['serve', '', false],
+  ] as const)
+    t.is(runsOtherProgram(invocation(own), invocation(usual)), isOther, own);
 });
