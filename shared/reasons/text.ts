@@ -197,7 +197,8 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'awaits-image': ({ task, image }) => `the image ${image}, while task ${task} keeps running`,
   'no-room-to-overlap': ({ cause }) =>
     `${reasonText(cause)}; start-first needs capacity for the old and the new task at once, so use the order stop-first`,
-  'stop-refused': ({ cause }) => `more ready replicas: ${reasonText(cause)}`,
+  'stop-refused': ({ cause }) =>
+    `${cause.code === 'move-blocked' ? 'a volume move' : 'more ready replicas'}: ${reasonText(cause)}`,
 
   'too-few-ready': ({ service, group, ready, replicas, minimum, missing, override }) =>
     `${group ? `availability group ${group}` : `service ${service}`} would have ${ready} of ${replicas} replicas ready, but needs ${minimum}${missing ? `, and ${reasonText(missing)}` : ''} (to override, ${override})`,

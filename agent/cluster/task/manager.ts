@@ -40,9 +40,9 @@ import { localTasksOf } from './local-tasks.ts';
 import { changesForStatus, changesForStopped } from './own-endpoints.ts';
 import { type ContactFile, PartitionGuard } from './partition-guard.ts';
 import {
-  fixedHostPorts,
   formerListeners,
   formerWriters,
+  hostClaims,
   type StoppingTask,
   writtenSources,
 } from './predecessors.ts';
@@ -548,7 +548,7 @@ export class TaskManager {
             ? []
             : this.#awaited(own, formerWriters, this.#revocations.unsaved),
         formerListeners: (own) =>
-          fixedHostPorts(own).length === 0 ? [] : this.#awaited(own, formerListeners),
+          hostClaims(own).length === 0 ? [] : this.#awaited(own, formerListeners),
         secret: (id) => this.#set.secret(id),
         config: (id) => this.#set.config(id),
         network: (id) => this.#set.network(id),

@@ -1,4 +1,4 @@
-// Keeps a task from using data or a port that a stopping task still has. The managers normally order the two tasks. They
+// Keeps a task from using data, a port or an address that a stopping task still has. The managers normally order the two tasks. They
 // cannot while the node is down, and they learn of an exit before its ports are released.
 import type { Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { portKey } from '../../../shared/model/network/port-key.ts';
@@ -20,20 +20,24 @@ export function formerWriters(task: Task, stopping: readonly StoppingTask[]): St
   });
 }
 
-/** Returns the stopping tasks that publish one of the host-mode ports of `task`. */
+/** Returns the stopping tasks that have a host-mode port of `task`, or the address that it may need on a node-local network. */
 export function formerListeners(task: Task, stopping: readonly StoppingTask[]): StoppingTask[] {
-  const ports = fixedHostPorts(task);
-  return stopping.filter((other) =>
-    fixedHostPorts(other.task).some((port) => ports.includes(port)),
-  );
+  const claims = hostClaims(task);
+  return stopping.filter((other) => hostClaims(other.task).some((one) => claims.includes(one)));
 }
 
 export function writtenSources({ spec }: Task): string[] {
   return writtenMounts(spec?.container?.mounts).map(({ source }) => source);
 }
 
-export function fixedHostPorts({ ports }: Task): string[] {
-  return ports
-    .filter(({ publishMode, publishedPort }) => publishMode === 'host' && publishedPort !== 0)
-    .map(portKey);
+/** Returns the keys of a task's fixed host ports, and of its slot's address on each node-local network. */
+export function hostClaims({ ports, networks, serviceName, slot }: Task): string[] {
+  return [
+    ...ports
+      .filter(({ publishMode, publishedPort }) => publishMode === 'host' && publishedPort !== 0)
+      .map(portKey),
+    ...networks
+      .filter(({ addresses }) => addresses.length === 0)
+      .map(({ networkId }) => `${networkId} ${serviceName}.${slot}`),
+  ];
 }

@@ -82,7 +82,7 @@ const NOT_ON_DISK: Reason = {
   why: 'the host went down before the container was written to disk',
 };
 const UNKNOWN_STATE_POLL_MS = 250;
-const AWAITS_PORT = 'waiting for an earlier task to release its port';
+const AWAITS_PORT = 'waiting for an earlier task to release its port or address';
 
 /**
  * Runs one task from assignment to removal by executing the state machine in `state-machine.ts`. The runner performs the

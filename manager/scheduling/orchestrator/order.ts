@@ -15,7 +15,7 @@ import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isRunning, observed, type ServiceDraft, type Slot } from './draft.ts';
 import { mayStillRun } from './partition.ts';
 import { budgetOf, permitStop } from './permit.ts';
-import { awaitsNextImage } from './successor.ts';
+import { awaitsNextImage, hasOnlyAddress } from './successor.ts';
 import { hasCapacity } from './volumes.ts';
 
 /** The placement rules that a node can meet after a task has stopped. */
@@ -37,7 +37,7 @@ export function startsFirst(
   const overlaps =
     (order === 'automatic' && toleratesOverlap(old)) ||
     isReplacedFirst(view, service, old, context.leaving(old) ? 'move' : 'update');
-  return overlaps && !sharesNetwork(old, context);
+  return overlaps && !sharesNetwork(old, context) && !hasOnlyAddress(old, context);
 }
 
 /** Returns the other tasks of a slot that have to exit before `next` starts, because both would write the same data. */

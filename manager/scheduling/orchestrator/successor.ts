@@ -2,15 +2,18 @@
 
 import { withoutDigest } from '../../../shared/docker/reference.ts';
 import {
+  type NetworkSpec,
   type NextImageResult,
   type Service,
   type Task,
   TaskState,
 } from '../../../shared/gen/shoal/v1/objects.ts';
 import { canOverlapWithoutRoute } from '../../../shared/model/http/update-order.ts';
+import { isNodeLocal } from '../../../shared/model/network/node-local.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { slotName } from '../../../shared/model/service/task-name.ts';
 import { isOnNode } from '../../../shared/model/service/task-state.ts';
+import { isHostPath } from '../../../shared/model/volume/bind-paths.ts';
 import { taskSpecOf } from '../../../shared/model/volume/kept-mounts.ts';
 import { other, type Reason } from '../../../shared/reasons/codes.ts';
 import { errorFields } from '../../../shared/reasons/write.ts';
@@ -19,7 +22,11 @@ import { isDown, meets } from '../../model/nodes/node-state.ts';
 import { hasPlatform } from '../../model/nodes/platform.ts';
 import { placementOf } from '../../model/services/placement-labels.ts';
 import { currentPolicyOf, isUpdating } from '../../model/services/service-policy.ts';
+import { needOf } from '../../model/volumes/locations/need.ts';
+import { activeTasks, setOfTask } from '../../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../../model/volumes/task-data.ts';
+import { isReady } from '../../safety/availability.ts';
+import { grantStop } from '../../safety/grant.ts';
 import { isDirty, nodeOf, type ServiceContext } from './context.ts';
 import { type Entry, isRunning, isServing, type ServiceDraft, type Slot } from './draft.ts';
 import { newTask } from './tasks.ts';
@@ -30,7 +37,7 @@ const SHOWN_AFTER_MS = 5_000;
 
 /**
  * Reports whether the successor can get its node and its container while `old` runs, as in a move. Creating a container
- * fills volumes and binds ports, so that is possible only if the two tasks share nothing.
+ * fills volumes, binds ports and takes addresses, so that is possible only if the two tasks share nothing.
  */
 export function canPrepareBeside(service: Service, old: Entry, context: ServiceContext): boolean {
   const { task } = old;
@@ -41,11 +48,51 @@ export function canPrepareBeside(service: Service, old: Entry, context: ServiceC
     canOverlapWithoutRoute(one) && !isStateful(service, one.spec);
   if (!isAlone(task) || !isAlone({ spec, ports: endpoint?.ports ?? [], serviceLabels: labels }))
     return false;
+  if (networksOf(task, context).some(hasFixedAddresses)) return false;
   // A successor without capacity would preempt other tasks, or cause a node to be provisioned.
   if (spec?.resources?.reservations?.generic.length || placementOf(labels)?.apart.length)
     return false;
   const tasks = [...context.cluster.view.tasksOfNode(task.nodeId)].filter(isOnNode);
   return hasCapacity(nodeOf(context, task), tasks, spec);
+}
+
+/**
+ * Returns why the successor of a serving task could not start after the task's stop. Its data is on several nodes, and the
+ * move that joins the data would stop more replicas than their services allow.
+ */
+export function blockedMoveOf(
+  service: Service,
+  slot: Slot,
+  { cluster }: ServiceContext,
+): Reason | undefined {
+  const { view, presence } = cluster;
+  const old = slot.wanted.find(isServing)?.task;
+  const set = old && setOfTask(view, service, old);
+  if (set === undefined || needOf(view, set) !== 'split') return undefined;
+  const ready = activeTasks(set).filter((task) => isReady(view, task));
+  // The stop of the only task is all that the move needs.
+  if (ready.every((task) => slot.wanted.some((own) => own.task.id === task.id))) return undefined;
+  const { refusal } = grantStop(view, 'volume-move', ready, presence);
+  const volume = set.locations.find((copy) => !isHostPath(copy.volume))?.volume ?? '';
+  return refusal && { code: 'move-blocked', volume, cause: refusal };
+}
+
+/** Reports whether a task has the only address of one of its networks, so that no replacement can run beside it. */
+export function hasOnlyAddress(task: Task, context: ServiceContext): boolean {
+  return networksOf(task, context).some(({ ipam }) =>
+    ipam.some(({ range }) => range.endsWith('/32') || range.endsWith('/128')),
+  );
+}
+
+function networksOf({ spec }: Task, { cluster }: ServiceContext): NetworkSpec[] {
+  return (spec?.networks ?? []).flatMap(
+    ({ target }) => cluster.view.get('network', target)?.spec ?? [],
+  );
+}
+
+/** Reports whether a network can run out of addresses. Other networks get further subnets. */
+function hasFixedAddresses(network: NetworkSpec): boolean {
+  return isNodeLocal(network) || network.ipam.length > 0;
 }
 
 /**

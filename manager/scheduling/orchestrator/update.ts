@@ -46,7 +46,13 @@ import { mayStillRun } from './partition.ts';
 import { budgetOf, permitStop, RECHECK_RULES_MS, type SlotPermit } from './permit.ts';
 import { exitedOnItsOwn, isPaused } from './restart.ts';
 import { isOccupied } from './scale.ts';
-import { awaitsNextImage, canPrepareBeside, reviewDownloads, slowDownload } from './successor.ts';
+import {
+  awaitsNextImage,
+  blockedMoveOf,
+  canPrepareBeside,
+  reviewDownloads,
+  slowDownload,
+} from './successor.ts';
 import { createdAtMs, newTask, startDueMs } from './tasks.ts';
 import { slotsToStartTogether } from './together.ts';
 import { canOverlap } from './volumes.ts';
@@ -502,6 +508,11 @@ function updateSlot(
     return {};
   }
   if (only && awaitsNextImage(service, only, context)) return {};
+  const refusal = blockedMoveOf(service, slot, context);
+  if (refusal !== undefined) {
+    draft.wakeAt(context.nowMs + RECHECK_RULES_MS);
+    return { refusal };
+  }
   const permit = permitStop(draft, slot, wanted, 'update', context);
   if (permit.approval === undefined) return permit;
   draft.stop(wanted, permit.approval);

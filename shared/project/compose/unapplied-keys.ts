@@ -132,8 +132,8 @@ export const UNAPPLIED_KEYS: Readonly<Record<string, Rule>> = {
     owner.at('networks').entries.length > 1
       ? refuse('remove it, and set "internal: true" on the networks that need no outbound traffic')
       : undefined,
-  'services.*.networks.*.ipv4_address': fixedAddress,
-  'services.*.networks.*.ipv6_address': fixedAddress,
+  'services.*.networks.*.ipv4_address': fixedAddress(32),
+  'services.*.networks.*.ipv6_address': fixedAddress(128),
   'networks.*.enable_ipv4': (value) =>
     isSet(value) ? undefined : refuse('remove it, because every network has IPv4 addresses'),
 
@@ -164,10 +164,13 @@ export const UNAPPLIED_KEYS: Readonly<Record<string, Rule>> = {
 };
 
 /** Other hosts know a service on their LAN only by its address. On an overlay network, the service's name replaces it. */
-function fixedAddress(_: Entry, { key, file }: Context): Outcome {
-  return ['macvlan', 'ipvlan'].includes(String(file.at('networks').at(key).at('driver').value))
-    ? refuse('remove it, and set the "ip_range" of the network to the addresses that tasks can get')
-    : note('task addresses are assigned automatically: connect by the service name');
+function fixedAddress(prefix: number): Rule {
+  return ({ value }, { key, file }) =>
+    ['macvlan', 'ipvlan'].includes(String(file.at('networks').at(key).at('driver').value))
+      ? refuse(
+          `remove it, and give the service its own network with "ip_range: ${value}/${prefix}"`,
+        )
+      : note('task addresses are assigned automatically: connect by the service name');
 }
 
 export type UnappliedKey = Readonly<{ path: string; text: string; refuses: boolean }>;

@@ -422,3 +422,25 @@ for (const node of ['n0', 'n1'])
     t.deepEqual(site.nodesOf('shop_store'), [node]);
     t.is(site.ready('shop_web').length, 2);
   });
+
+test('an update keeps all replicas running until the move that its new tasks need is allowed', async (t) => {
+  const site = await Site.open();
+  await site.startWeb({ replicas: 3, labels: PROJECT, data: ['uploads-{{.Task.Slot}}'] });
+  t.is(new Set(site.nodes).size, 3);
+  const data = ['uploads-{{.Task.Slot}}', '/srv/media'];
+  const preStart = { steps: [{ image: 'migrate:1' }] };
+  await site.update('web', () =>
+    serviceSpec('web', 'web:1', { replicas: 3, labels: PROJECT, data, preStart }),
+  );
+  await site.world.run(60_000);
+  t.is(site.ready('web').length, 3);
+  const { message = '' } = site.service('web')?.updateStatus ?? {};
+  t.regex(message, /waiting for a volume move: .*"shoal volume move" with --allow-downtime/);
+  const [{ volume = '', move } = {}] = site.world.store.byKey('location', 'volume', 'uploads-2');
+  await site.changeLocation('move', volume, move?.toNodeId, true);
+  await site.world.until(
+    'the update',
+    () => site.service('web')?.updateStatus?.state === 'completed',
+  );
+  t.deepEqual(site.nodes, Array(3).fill(move?.toNodeId));
+});

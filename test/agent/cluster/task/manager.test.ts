@@ -1,12 +1,13 @@
 import test from 'ava';
 import { TaskManager } from '../../../../agent/cluster/task/manager.ts';
+import { formerListeners } from '../../../../agent/cluster/task/predecessors.ts';
 import { HealthStore } from '../../../../agent/containers/common/health-store.ts';
 import { VolumeClaims } from '../../../../agent/containers/common/volume-claims.ts';
 import type { Runtime } from '../../../../agent/containers/runtime/types.ts';
 import type { Images } from '../../../../agent/image/types.ts';
 import type { DataPlane, LocalTask } from '../../../../agent/network/model/types.ts';
 import { type AssignmentChange, Assignments } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
-import { TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { SERVICE_ID_LABEL, TASK_ID_LABEL } from '../../../../shared/labels/names.ts';
 import { silentLog } from '../../../../shared/log.ts';
 import { containerConfig, containerEndpoint } from '../../../support/container-config.ts';
@@ -268,6 +269,16 @@ for (const [what, stop, next, readOnly, waits] of [
     t.is(statusOf('new'), 'running');
   });
 }
+
+test('a task waits for the address that the stopping task of its slot has on a node-local network', (t) => {
+  const on = (slot: number, addresses: string[] = []) =>
+    taskFixture({ serviceName: 'dns', slot, networks: [{ networkId: 'lan', addresses }] });
+  const awaits = (task: Task, old: Task) =>
+    formerListeners(task, [{ task: old, isRemoved: false, released: Promise.resolve() }]).length;
+  t.is(awaits(on(1), on(1)), 1);
+  t.is(awaits(on(1), on(2)), 0);
+  t.is(awaits(on(1, ['10.0.1.2/24']), on(1, ['10.0.1.3/24'])), 0);
+});
 
 test('a task attaches its networks only after a stopping task has released its host port', async (t) => {
   const runtime = new FakeRuntime();

@@ -3,7 +3,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { redactTask } from '../../../../manager/api/control/reads/redact.ts';
-import { updateAction } from '../../../../manager/store/tables.ts';
+import { createAction, updateAction } from '../../../../manager/store/tables.ts';
 import {
   NodeAvailability,
   NodeDescription,
@@ -14,7 +14,12 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { LIFECYCLE_LABEL } from '../../../../shared/labels/names.ts';
 import { type Behaviour, SimulatedCluster } from '../../../support/leader.ts';
-import { nodeFixture, serviceFixture, taskFixture } from '../../../support/objects.ts';
+import {
+  networkFixture,
+  nodeFixture,
+  serviceFixture,
+  taskFixture,
+} from '../../../support/objects.ts';
 
 type Fields = NonNullable<Parameters<typeof ServiceSpec.fromPartial>[0]>;
 
@@ -27,6 +32,11 @@ const STOP_FIRST: Fields = { update: { parallelism: 1, order: 'stop-first' } };
 const HOST_PORT: Fields = {
   endpoint: { ports: [{ targetPort: 80, publishedPort: 80, publishMode: 'host' }] },
 };
+const PUBLISHED: Fields = { endpoint: { ports: [{ targetPort: 8080, publishedPort: 8080 }] } };
+const LAN = networkFixture({
+  spec: { name: 'lan', driver: 'macvlan', ipam: [{ subnet: '10.8.0.0/24', range: '10.8.0.5/32' }] },
+});
+const ON_LAN: Fields = { task: { networks: [{ target: LAN.id }] } };
 const SERVER = { ports: [8080], readyMs: 200 };
 const WORKER = { ports: [], silentMs: 3_000 };
 const MONITOR_MS = 5_000;
@@ -37,6 +47,8 @@ const imageOf = (task: Task) => task.spec?.container?.image;
 const replicas = (count: number): Fields => ({
   mode: { $case: 'replicated', value: { replicas: count } },
 });
+
+const running = (...args: string[]): Fields => ({ task: { container: { args } } });
 
 function reserving(share: number): Fields {
   const memoryBytes = Math.floor(share * (nodeFixture().description?.resources?.memoryBytes ?? 0));
@@ -61,6 +73,16 @@ async function start(
 ) {
   const cluster = await SimulatedCluster.start({ nodes, behaviour: () => usual });
   t.teardown(() => cluster.stopLeading());
+  if (fields.task?.networks) {
+    await cluster.fixture.writer.write([createAction('network', LAN)]);
+    await cluster.changeNode(cluster.nodes[0]?.id ?? '', (node) => ({
+      ...node,
+      description: NodeDescription.fromPartial({
+        ...node.description,
+        plugins: ['Network/macvlan'],
+      }),
+    }));
+  }
   const id = await cluster.create(
     serviceFixture({ spec: specOf('app:1', fields), automaticOrder: true }),
   );
@@ -98,6 +120,23 @@ const STOPS_FIRST = [
   ['no capacity for a second task', reserving(0.6), SERVER],
   ['a route and no capacity for a second task', { ...ROUTED, ...reserving(0.6) }, SERVER],
 ] satisfies [string, Fields, Partial<Behaviour>][];
+
+for (const [name, fields] of [
+  ['the default order', ON_LAN],
+  ['stop-first', { ...ON_LAN, ...STOP_FIRST }],
+] as const) {
+  test(`with ${name}, the successor of a task with the only address is created after the task's stop`, async (t) => {
+    const { cluster, id, status, update, periods, images } = await start(t, fields);
+    let most = 0;
+    cluster.onStep = () => {
+      const wanted = cluster.tasks(id).filter((task) => task.desiredState <= TaskState.RUNNING);
+      most = Math.max(most, wanted.length);
+    };
+    await update();
+    await periods();
+    t.deepEqual([status()?.state, images(), most], ['completed', ['app:2'], 1]);
+  });
+}
 
 for (const [name, fields, usual] of STOPS_FIRST) {
   test(`an update with ${name} keeps the old task during the download`, async (t) => {
@@ -287,13 +326,15 @@ for (const [name, fields, known, expected] of [
 
 for (const [name, fields, usual, expected] of [
   ['a server with a route', ROUTED, SERVER, { fewest: 1, after: 1 }],
-  ['a server without a published port', {}, SERVER, { fewest: 1, after: 1 }],
-  ['a server with the order stop-first', STOP_FIRST, SERVER, { fewest: 0, after: 1 }],
+  ['a server with a published port', PUBLISHED, SERVER, { fewest: 1, after: 1 }],
+  ['a stop-first server', { ...ROUTED, ...STOP_FIRST }, SERVER, { fewest: 0, after: 1 }],
+  ['a database server', running('redis-server'), SERVER, { fewest: 1, after: 1 }],
   ['a script', {}, WORKER, { fewest: 0, after: 0 }],
-  ["a server of Docker's client", { labels: {} }, SERVER, { fewest: 0, after: 0 }],
-] satisfies [string, Fields, Partial<Behaviour>, object][]) {
+  ['a script that listens', running('import'), SERVER, { fewest: 0, after: 0 }],
+  ["a server of Docker's client", { ...PUBLISHED, labels: {} }, SERVER, { fewest: 0, after: 0 }],
+] as [string, Fields, Partial<Behaviour>, { fewest: number; after: number }][]) {
   test(`a drain leaves ${expected.after} tasks of ${name} that is never restarted`, async (t) => {
-    const never = { ...fields, task: { restart: { condition: 'none' } } };
+    const never = { ...fields, task: { ...fields.task, restart: { condition: 'none' } } };
     const { cluster, id, seen } = await start(t, never, { nodes: 2, usual });
     const drained = cluster.serving(id)[0]?.nodeId ?? '';
     const drain = { availability: NodeAvailability.DRAIN, drainUntilMs: cluster.nowMs + 60_000 };

@@ -166,15 +166,16 @@ async function settle(session: Session): Promise<void> {
     40 * 60_000,
     1_000,
   );
-  const startAll = async () => {
-    for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
-  };
-  await startAll();
+  for (const { spec } of [...store.sorted('service')]) if (spec) await start(session, spec);
   const haveMovesEnded = () => [...unfinishedMoves(store)].length === 0;
-  // An update that was still waiting can have stopped a replica since then.
-  if (!(await world.reaches(haveMovesEnded, 60_000, 1_000))) await startAll();
-  // A move waits for the other members of its availability group, which a bad version keeps from running.
-  if (hasBadVersion(world) && !(await world.reaches(haveMovesEnded, 60_000, 1_000)))
+  // A move waits for the other members of its availability group, which a bad version keeps from running. An update that
+  // joins the data of several replicas keeps them all running, and names the move that the user has to allow.
+  const awaitsUser = () =>
+    hasBadVersion(world) ||
+    [...store.all('service')].some(({ updateStatus }) =>
+      updateStatus?.message.includes('cannot move yet'),
+    );
+  if (!(await world.reaches(haveMovesEnded, 60_000, 1_000)) && awaitsUser())
     for (const { volume, move } of [...store.sorted('location')].filter(isRefusedMove))
       await session.changeLocation('move', volume, move?.toNodeId ?? '', true);
   await world.until('the moves to end', haveMovesEnded, 600_000, 1_000);
