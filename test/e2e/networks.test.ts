@@ -1,5 +1,6 @@
 // Tests the options of cluster networks, with one manager and two workers.
 import test from 'ava';
+import { LIFECYCLE_LABEL } from '../../shared/labels/names.ts';
 import { type Host, IMAGE, PAGE, TestCluster, until } from './support/cluster.ts';
 
 const cluster = new TestCluster('e2e-net');
@@ -231,6 +232,28 @@ test.serial(
     await cluster.okOnceLet(worker, [/is in use by network lan/], 'network rm range');
   },
 );
+
+test.serial('a task passes the only address of a macvlan network to its successor', async (t) => {
+  const host = cluster.host(2);
+  const manager = cluster.host(1);
+  const range = '--subnet 10.89.0.0/24 --ip-range 10.89.0.5/32 -o parent=eth0';
+  await cluster.ok(manager, `network create -d macvlan --scope swarm ${range} single`);
+  const flags = `--constraint node.hostname==${host.name} --stop-grace-period 1s --update-monitor 1ms`;
+  await cluster.create(
+    manager,
+    'fixed',
+    `-q --no-resolve-image --network single --label ${LIFECYCLE_LABEL}=compose ${flags}`,
+  );
+  await cluster.ok(manager, 'service update -q --no-resolve-image --env-add VERSION=2 fixed');
+  const states = await cluster.ok(manager, 'service ps --format {{.CurrentState}} fixed');
+  t.regex(states, /^Running.*\nShutdown.*$/);
+  const container = await inside('fixed', host);
+  t.is(
+    await inspect(host, `inspect ${container}`, '.NetworkSettings.Networks.single.IPAddress'),
+    '10.89.0.5',
+  );
+  await cluster.ok(manager, 'service rm fixed');
+});
 
 test.serial('docker network connect attaches a task to a bridge network of its host', async (t) => {
   const host = cluster.host(1);
