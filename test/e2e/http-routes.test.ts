@@ -202,8 +202,17 @@ test.serial(
       [],
     );
 
+    const open = run('web', 'mkfifo /request; timeout 60 nc api 8080 <>/request');
+    await until('the connection', async () =>
+      /:8080 +ESTABLISHED/.test(await run('web', 'netstat -tn')),
+    );
     await deployShop(innerStack(3, ''), 'inner');
     await until('a direct call', async () => /10\.\d+\.\d+\.\d+/.test(await run('web', call())));
+    await run(
+      'web',
+      String.raw`printf 'GET /cgi-bin/peer HTTP/1.1\r\nHost: api\r\n\r\n' 1<>/request`,
+    );
+    t.regex(await open, /^HTTP\/1.1 200.*connection: close.*169\.254\.64\.3/s);
     await cluster.ok(manager, 'stack rm inner');
   },
 );

@@ -203,6 +203,8 @@ export class ProxyController implements AppliedRevisions {
     const { update, diversions, kernelRevision } = table.take(complete, (id) =>
       this.#unresponsive.isAvoided(id),
     );
+    // A proxy that does not run has no connections to finish.
+    if (!this.#instance.isRunning && table.isClosing) return this.#instance.remove();
     await untilApplied(dataPlane, kernelRevision, clock, KERNEL_WAIT_MS);
     await this.#instance.apply(binding, update, diversions, this.#closing.signal);
   }

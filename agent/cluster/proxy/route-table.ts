@@ -72,6 +72,12 @@ export class RouteTable {
     return this.#settings;
   }
 
+  /** Whether all routes have been removed, and are only listed for their open connections. */
+  get isClosing(): boolean {
+    const all = this.#routes.values;
+    return all.size > 0 && all.values().every(({ value }) => value.closing && !value.routes[0]);
+  }
+
   /** Whether `take` would return any change. */
   get hasChanges(): boolean {
     const maps = [this.#routes, this.#certificates, this.#challenges];
@@ -119,7 +125,12 @@ export class RouteTable {
     for (const [taskId, { value }] of this.#endpoints.get(serviceId) ?? []) {
       if (isBackend(value) && !notListening.has(taskId)) backends.set(taskId, value.address);
     }
-    return { routes, backends };
+    // Without a backend, the proxy closes the connections of a removed route, so that its callers connect again.
+    const closing = backends.size > 0 ? routes.closing?.routes : undefined;
+    return {
+      routes: closing ? { ...routes, routes: [...routes.routes, ...closing] } : routes,
+      backends,
+    };
   }
 
   /** Includes the service in the next update. */

@@ -48,7 +48,10 @@ export function itemForDisk({ item }: AssignmentItem): AssignmentItem {
     case 'task':
       return { item: { $case: 'task', value: withoutLogin(item.value) } };
     case 'routes':
-      return { item: { $case: 'routes', value: withoutCredentials(item.value) } };
+      // No connection to a closing route survives a reboot.
+      return {
+        item: { $case: 'routes', value: withoutCredentials({ ...item.value, closing: undefined }) },
+      };
     case 'proxy':
       // The options of a log driver can contain a token. The node still keeps its own access log.
       return {

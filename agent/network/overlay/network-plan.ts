@@ -247,7 +247,8 @@ export class NetworkPlan implements Plan<NetworkInputs> {
       if (slice.isIngress) {
         const vip = slice.vips.get(endpoint.serviceId);
         writeTargets(part, family, address, vip);
-        if (vip?.http !== undefined && family.version === 4)
+        // A service without routes and published ports has no ingress VIP, but a removed route can have open connections.
+        if ((vip === undefined || vip.http !== undefined) && family.version === 4)
           part.element(family, 'routed', address);
       }
       if (!slice.isGuarded) continue;

@@ -82,5 +82,6 @@ function counterpartOf(route: HttpRoute, current: HttpRoute[], earlier: HttpRout
 }
 
 function sharesAddress(a: HttpRoute, b: HttpRoute): boolean {
+  if (a.internal && b.internal) return a.port === b.port;
   return a.path === b.path && a.hosts.some((host) => b.hosts.includes(host));
 }

@@ -10,7 +10,7 @@ import type { ReadView } from '../../store/types.ts';
 import { textData } from '../secret-data.ts';
 import { canarySplitOf } from '../services/canary.ts';
 import { holdsConnections, queuesByDefault } from '../services/scaling.ts';
-import { internalAddressesOf } from './internal-routes.ts';
+import { closingRoutesOf, internalAddressesOf } from './internal-routes.ts';
 import { plannedGapOf } from './planned-gap.ts';
 import { awaitsFirstListener, notListeningIds } from './route-readiness.ts';
 import { previousTargetsOf } from './route-targets.ts';
@@ -29,14 +29,16 @@ export function proxyNodeFilter(
   return (node) => node.description !== undefined && meetsConstraints(constraints, node);
 }
 
-/** Returns the assignment item `routes/SERVICE`, or undefined if the service has no routes. */
+/** Returns the assignment item `routes/SERVICE`, or undefined if the service has neither routes nor closing ones. */
 export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes | undefined {
   const routes = routesOfSpec(service.spec);
-  if (routes.length === 0) return undefined;
-  const canary = canarySplitOf(view, service);
   const tasks = [...view.tasksOfService(service.id)];
+  const closing = closingRoutesOf(service, tasks);
+  if (routes.length + closing.length === 0) return undefined;
+  const canary = canarySplitOf(view, service);
   const taskIds = notListeningIds(tasks);
-  const internal = internalAddressesOf(view, service, tasks);
+  const internal =
+    [...routes, ...closing].some(isInternal) && internalAddressesOf(view, service, tasks);
   return {
     serviceId: service.id,
     serviceName: service.spec?.name ?? '',
@@ -48,6 +50,7 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
     ...(canary && { canary }),
     ...(queuesByDefault(service) && { queuesByDefault: true }),
     ...(internal && { internal }),
+    ...(closing.length > 0 && { closing: { routes: closing } }),
     previousTargets: previousTargetsOf(service, tasks),
     ...(taskIds.length > 0 && { notListening: { taskIds } }),
   };
@@ -58,7 +61,7 @@ export function serviceRoutesOf(view: ReadView, service: Service): ServiceRoutes
  * stay without their host names and users, because they determine which identity headers all routes remove.
  */
 export function internalRoutesOf(all: ServiceRoutes): ServiceRoutes | undefined {
-  if (!all.routes.some(isInternal)) return undefined;
+  if (!all.routes.some(isInternal) && all.closing === undefined) return undefined;
   const routes = all.routes.map((route) => ({
     ...route,
     hosts: [],

@@ -30,11 +30,10 @@ import {
   vipOf,
 } from '../../model/nodes/items.ts';
 import type { Change, ChangeBatch, ReadView } from '../../store/types.ts';
+import { DerivedValues, INGRESS_FIELDS, PLANNED_GAP } from './derived-values.ts';
 import { EncodedItems } from './encoded-items.ts';
 import { itemOf } from './item-of.ts';
 import { getOrCreate, NodeDependencies, removeMember } from './node-dependencies.ts';
-import { PlannedGaps } from './planned-gaps.ts';
-import { PreviousTargets } from './previous-targets.ts';
 import { ProxyItems } from './proxy-items.ts';
 import { ReservedNames } from './reserved-names.ts';
 import { Samplings } from './samplings.ts';
@@ -92,8 +91,8 @@ export class AssignmentIndex implements TopicContent {
   readonly #samplings: Samplings;
   readonly #proxy: ProxyItems;
   readonly #reservedNames: ReservedNames;
-  readonly #gaps: PlannedGaps;
-  readonly #previousTargets: PreviousTargets;
+  readonly #gaps: DerivedValues;
+  readonly #ingressFields: DerivedValues;
   readonly #encoded = new EncodedItems();
 
   /**
@@ -113,8 +112,8 @@ export class AssignmentIndex implements TopicContent {
     this.#reservedNames = new ReservedNames(view, (networkId, serviceId) =>
       this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE),
     );
-    this.#gaps = new PlannedGaps(view);
-    this.#previousTargets = new PreviousTargets(view);
+    this.#gaps = new DerivedValues(view, PLANNED_GAP);
+    this.#ingressFields = new DerivedValues(view, INGRESS_FIELDS);
     this.#proxy = new ProxyItems(view, {
       itemChanged: (topic, key) => {
         this.#encoded.forget(key);
@@ -243,7 +242,7 @@ export class AssignmentIndex implements TopicContent {
 
   apply(batch: ChangeBatch): void {
     for (const change of batch.changes) this.#applyOne(change);
-    for (const serviceId of this.#previousTargets.apply(batch)) {
+    for (const serviceId of this.#ingressFields.apply(batch)) {
       for (const networkId of this.#ingress)
         this.#networkTouched(networkId, keyOf.vip(networkId, serviceId), ANY_CHANGE);
     }

@@ -1,3 +1,5 @@
+import type { ServiceVip } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import type { Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { ParsedKey } from '../../../shared/topics/keys.ts';
 import {
   endpointOf,
@@ -8,6 +10,7 @@ import {
   takesTraffic,
   vipOf,
 } from '../../model/nodes/items.ts';
+import { hasOnlyClosingRoutes } from '../../model/routes/internal-routes.ts';
 import { plannedGapOf } from '../../model/routes/planned-gap.ts';
 import { previousPortTargetsOf } from '../../model/routes/port-targets.ts';
 import { withoutCopy } from '../../model/secret-data.ts';
@@ -58,12 +61,9 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
       const service = view.get('service', second);
       const value = service && network && vipOf(service, network, plannedGapOf(view, service));
       if (!service || !value) return undefined;
-      const groups = isIngress(network)
-        ? previousPortTargetsOf(service, view.tasksOfService(second))
-        : [];
       return {
         $case: 'vip',
-        value: groups.length > 0 ? { ...value, previousTargets: { groups } } : value,
+        value: isIngress(network) ? { ...value, ...ingressFieldsOf(view, service) } : value,
       };
     }
     default: {
@@ -72,4 +72,16 @@ export function itemOf(view: ReadView, { kind, first, second }: ParsedKey): Item
       return value && { $case: 'endpoint', value };
     }
   }
+}
+
+/** Returns the fields of a service's ingress VIP that depend on its tasks, or undefined if it has none. */
+export function ingressFieldsOf(view: ReadView, service: Service): Partial<ServiceVip> | undefined {
+  const groups = previousPortTargetsOf(service, view.tasksOfService(service.id));
+  const isClosing =
+    (service.endpoint?.ports.length ?? 0) > 0 && hasOnlyClosingRoutes(view, service);
+  if (groups.length === 0 && !isClosing) return undefined;
+  return {
+    ...(groups.length > 0 && { previousTargets: { groups } }),
+    ...(isClosing && { http: { ports: [] } }),
+  };
 }

@@ -3,6 +3,7 @@ import type { Node, RouteCertificate } from '../../../shared/gen/shoal/v1/object
 import { sameValue } from '../../../shared/model/equal.ts';
 import { ingressSettingsOf } from '../../../shared/model/http/ingress-settings.ts';
 import { isPublic } from '../../../shared/model/http/internal-routes.ts';
+import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { INTERNAL_PROXY_KEY, keyOf, PROXY_SETTINGS_KEY } from '../../../shared/topics/keys.ts';
 import type { Item } from '../../model/nodes/items.ts';
 import { hostCertificateOf, httpChallengeOf } from '../../model/routes/certificates.ts';
@@ -69,7 +70,10 @@ export class ProxyItems {
   apply({ changes }: ChangeBatch, changedGaps: readonly string[]): void {
     const services = new Set(changedGaps);
     for (const change of changes) this.#applyOne(change, services);
-    for (const id of services) this.#serviceChanged(id);
+    // Only a service that has had routes can have closing ones, so the tasks of the others are not read.
+    for (const id of services)
+      if (this.#isRouted(id) || routesOfSpec(this.#view.get('service', id)?.spec).length > 0)
+        this.#serviceChanged(id);
     if (this.#topics.some((topic) => topic.services.size > 0 !== (topic.accepts !== undefined))) {
       this.#settingsChanged();
     }

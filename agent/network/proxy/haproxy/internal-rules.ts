@@ -6,7 +6,7 @@ import { UPGRADE_RULES } from './client-rules.ts';
 import { GATE_RULE } from './gate-rules.ts';
 import { REMOVE_IDENTITY_RULE } from './identity-headers.ts';
 import type { Layout } from './layout.ts';
-import { found } from './rule-syntax.ts';
+import { found, has } from './rule-syntax.ts';
 import type { Entry } from './tables.ts';
 
 /** Callers are tasks of the cluster, and their connection pools do not expect a proxy that closes idle connections. */
@@ -26,6 +26,9 @@ export const CALLER_RULES = [
   'http-request set-var-fmt(txn.client) 0.0.0.%[rand(256)]',
   ...UPGRADE_RULES,
 ];
+
+/** Asks an HTTP/1.1 caller of a removed route to connect again, which bypasses the proxy. HAProxy sends no `GOAWAY` for it. */
+export const CLOSING_RULE = `http-after-response set-header connection close if ${has('closing')} !{ status 101 }`;
 
 /** Sets `txn.route`. If the route has been removed, the connection is closed, so that the caller connects to a task. */
 export function internalRoutingRules(layout: Layout): string[] {

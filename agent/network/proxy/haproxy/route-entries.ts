@@ -98,6 +98,8 @@ export function planRoute(
   const states: Flag[] = [];
   if (isHolding) states.push('hold');
   if (isSplit) states.push('canary');
+  if (service.routes.closing?.routes.some(({ name }) => name === route.name))
+    states.push('closing');
   const direct = {
     'direct-http': states.length + options.effects.length === 0 ? backend : NOT_DIRECT,
     'direct-https':

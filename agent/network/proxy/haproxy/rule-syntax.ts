@@ -19,7 +19,7 @@ export const FIELDS = [
 export type Field = (typeof FIELDS)[number];
 
 /** An option that the route uses, or a state of its service that needs rules. */
-export type Flag = RouteOption | 'hold' | 'canary';
+export type Flag = RouteOption | 'hold' | 'canary' | 'closing';
 
 /** Returns the field `flags`, such as `+redirect+allow+`. */
 export const flagList = (flags: readonly Flag[]) => ['', ...flags, ''].join('+');

@@ -5,7 +5,7 @@ import { clientRules } from './client-rules.ts';
 import { optionRules, optionScripts } from './effects.ts';
 import { GATE_RULE, gateScript } from './gate-rules.ts';
 import { holdRules, holdScript } from './hold-rules.ts';
-import { CALLER_RULES, internalRoutingRules } from './internal-rules.ts';
+import { CALLER_RULES, CLOSING_RULE, internalRoutingRules } from './internal-rules.ts';
 import type { Layout } from './layout.ts';
 import { MISS_SCRIPT } from './miss-rules.ts';
 import { queueScript } from './queue-rules.ts';
@@ -58,6 +58,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     ...optionRules('request', layout),
     `http-response allow unless ${isChanged}`,
     `http-after-response allow if !${found('var(txn.flags)')} || ${isStale}`,
+    ...(isInternal ? [CLOSING_RULE] : []),
     ...optionRules('response', layout),
     `use_backend %[var(txn.backend)] if !{ stopping } !${isStale} || ${isChanged}`,
     `use_backend ${relay}-h2 if { fc_http_major eq 2 } !${found('req.hdr(upgrade)')}`,

@@ -60,7 +60,15 @@ export interface ServiceRoutes {
    * The routes that receive no backends, because the node has read them from its disk, which lacks their password hashes
    * and header values. Managers never set this field.
    */
-  withheld?: RouteNames | undefined;
+  withheld?:
+    | RouteNames
+    | undefined;
+  /** The removed internal routes that a task still has. They serve only the connections that are already open. */
+  closing?: RouteList | undefined;
+}
+
+export interface RouteList {
+  routes: HttpRoute[];
 }
 
 export interface RouteNames {
@@ -565,6 +573,7 @@ function createBaseServiceRoutes(): ServiceRoutes {
     queuesByDefault: undefined,
     internal: undefined,
     withheld: undefined,
+    closing: undefined,
   };
 }
 
@@ -599,6 +608,9 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     }
     if (message.withheld !== undefined) {
       RouteNames.encode(message.withheld, writer.uint32(186).fork()).join();
+    }
+    if (message.closing !== undefined) {
+      RouteList.encode(message.closing, writer.uint32(194).fork()).join();
     }
     return writer;
   },
@@ -696,6 +708,14 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
             message.withheld = RouteNames.decode(reader, reader.uint32());
             continue;
           }
+          case 24: {
+            if (tag !== 194) {
+              break;
+            }
+
+            message.closing = RouteList.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -731,6 +751,64 @@ export const ServiceRoutes: MessageFns<ServiceRoutes> = {
     message.withheld = (object.withheld !== undefined && object.withheld !== null)
       ? RouteNames.fromPartial(object.withheld)
       : undefined;
+    message.closing = (object.closing !== undefined && object.closing !== null)
+      ? RouteList.fromPartial(object.closing)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseRouteList(): RouteList {
+  return { routes: [] };
+}
+
+export const RouteList: MessageFns<RouteList> = {
+  encode(message: RouteList, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.routes) {
+      HttpRoute.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RouteList {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRouteList();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.routes.push(HttpRoute.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<RouteList>): RouteList {
+    return RouteList.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<RouteList>): RouteList {
+    const message = createBaseRouteList();
+    message.routes = object.routes?.map((e) => HttpRoute.fromPartial(e)) || [];
     return message;
   },
 };

@@ -380,3 +380,21 @@ test('a network that the proxy cannot join is a problem until a retry succeeds',
   await clock.advance(5_000);
   t.deepEqual([controller.problem, host.links.size], [undefined, 1]);
 });
+
+test('a closing route gets no new connections, stays in the proxy while it has a task, and starts no proxy', async (t) => {
+  const { host, assign } = await createHost();
+  const api = (isClosing: boolean) => internalRoutes('a', { back: '10.0.1.2' }, isClosing);
+  const ports = () =>
+    host.updates
+      .at(-1)
+      ?.services.get('a')
+      ?.routes.routes.map(({ port }) => port);
+  await assign(1, [ingress(), network('back'), settings(), api(true), endpoint('a1')]);
+  t.is(host.updates.length, 0);
+  await assign(2, [api(false)]);
+  t.deepEqual([...host.links.values()], [['10.0.1.2 . 8000']]);
+  await assign(3, [api(true)]);
+  t.deepEqual([[...host.links.values()], ports()], [[[]], [8000]]);
+  await assign(4, [endpoint('a1', false)]);
+  t.deepEqual(ports(), []);
+});

@@ -61,12 +61,18 @@ export const message = (revision: number, changes: AssignmentChange[], complete 
 export const network = (id: string) =>
   change(`network/${id}`, { $case: 'network', value: Network.fromPartial({ id, spec: {} }) });
 
-export const internalRoutes = (serviceId: string, byNetwork: Record<string, string>) =>
+const CALLS = { routes: [{ internal: true, port: 8000 }] };
+
+export const internalRoutes = (
+  serviceId: string,
+  byNetwork: Record<string, string>,
+  isClosing = false,
+) =>
   change(`routes/${serviceId}/internal`, {
     $case: 'routes',
     value: ServiceRoutes.fromPartial({
       serviceId,
-      routes: [{ internal: true, port: 8000 }],
+      ...(isClosing ? { closing: CALLS } : CALLS),
       internal: { byNetwork },
     }),
   });

@@ -1,8 +1,11 @@
 import test from 'ava';
 import {
+  closingRoutesOf,
   internalAddressesOf,
   internalRouteObstacle,
 } from '../../../../manager/model/routes/internal-routes.ts';
+import { previousTargetsOf } from '../../../../manager/model/routes/route-targets.ts';
+import { ingressFieldsOf } from '../../../../manager/nodes/dispatcher/item-of.ts';
 import { Store } from '../../../../manager/store/store.ts';
 import { createAction } from '../../../../manager/store/tables.ts';
 import {
@@ -12,7 +15,7 @@ import {
   Task,
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
-import { nodeFixture, serviceFixture } from '../../../support/objects.ts';
+import { nodeFixture, serviceFixture, taskFixture } from '../../../support/objects.ts';
 import { applyDirect } from '../../../support/store.ts';
 
 const labels = { 'shoal.http.internal': 'true' };
@@ -78,4 +81,40 @@ test('an internal route needs an overlay network, which a deployment may not hav
   const store = storeWith(MeshPhase.OFF);
   t.regex(internalRouteObstacle(store, specOn()) ?? '', /no overlay network/);
   t.is(internalRouteObstacle(store, specOn('new')), undefined);
+});
+
+test('a removed internal route is closing until its tasks have stopped', (t) => {
+  const routesOn = (...ports: number[]) =>
+    Object.fromEntries(
+      ports.flatMap((port, index) => [
+        [`shoal.http.r${index}.internal`, 'true'],
+        [`shoal.http.r${index}.port`, `${port}`],
+      ]),
+    );
+  const taskIn = (state: TaskState) =>
+    taskFixture({
+      nodeId: 'n',
+      serviceLabels: routesOn(80, 90),
+      status: { state },
+    });
+  const task = taskIn(TaskState.RUNNING);
+  const withPorts = (...ports: number[]) =>
+    serviceFixture({ spec: { labels: routesOn(...ports) } });
+  const closing = (...ports: number[]) =>
+    closingRoutesOf(withPorts(...ports), [task]).map(({ name, port }) => `${name} ${port}`);
+  t.deepEqual(closing(80, 90), []);
+  t.deepEqual(closing(), ['r0 80', 'r1 90']);
+  t.deepEqual(closing(90), ['closing-80 80']);
+  t.deepEqual(previousTargetsOf(withPorts(90), [task]), [], 'the other route keeps its port');
+  t.deepEqual(closingRoutesOf(withPorts(), [taskIn(TaskState.SHUTDOWN)]), []);
+});
+
+test('the proxies still reach the tasks of a closing route if their service publishes a port', (t) => {
+  const store = storeWith(MeshPhase.OFF);
+  const ports = [{ targetPort: 80, publishedPort: 80 }];
+  const published = serviceFixture({ endpoint: { ports } });
+  t.is(ingressFieldsOf(store, published), undefined);
+  const task = taskFixture({ serviceId: published.id, serviceLabels: labels, ports });
+  applyDirect(store, [createAction('task', task)]);
+  t.deepEqual(ingressFieldsOf(store, published), { http: { ports: [] } });
 });

@@ -104,3 +104,28 @@ for (const version of HAPROXY_VERSIONS) {
     }
   });
 }
+
+for (const version of HAPROXY_VERSIONS) {
+  test(`${version}: a closing route serves its open connections, and asks HTTP/1.1 callers to reconnect`, async (t) => {
+    const { real, port } = await fixture(t, haproxyBinary(version));
+    const api = apiOf(real, port, [1]);
+    await real.proxy.apply(updateOf({ api }, { complete: true }));
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const channel = connect(`http://127.0.0.1:${real.internalPort}`);
+    t.teardown(() => {
+      agent.destroy();
+      channel.destroy();
+    });
+    const overHttp2 = async () => ((await json(channel.request({ ':path': '/' }))) as Echo).task;
+    t.deepEqual([(await call(real, agent)).task, await overHttp2()], [1, 1]);
+
+    const routes = { ...api.routes, closing: { routes: api.routes.routes } };
+    await real.proxy.apply(updateOf({ api: { ...api, routes } }));
+    const request = get({ host: '127.0.0.1', port: real.internalPort, agent });
+    const [response] = await once(request, 'response');
+    t.deepEqual([request.reusedSocket, response.headers.connection], [true, 'close']);
+    t.like(await json(response), { task: 1 });
+    t.is(await overHttp2(), 1);
+    t.deepEqual(real.warnings, []);
+  });
+}
