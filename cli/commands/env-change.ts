@@ -1,23 +1,22 @@
 import { loginKey } from '../../shared/docker/login.ts';
-import { fileVariables } from '../../shared/project/values/file-variables.ts';
+import { withoutDefinitions } from '../../shared/project/edit/definitions.ts';
 import { variableProblem } from '../../shared/project/values/names.ts';
 import {
   readValues,
   type StoredValues,
   storedTextData,
 } from '../../shared/project/values/stored.ts';
+import { decodeText } from '../../shared/text/decode.ts';
 import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import { printHint, warn } from '../output/io/output.ts';
 import { YES } from '../output/io/removal.ts';
 import { importInputs, importLogins, storeValues } from '../project/io/import-values.ts';
 import { requireStack } from '../project/io/project.ts';
 import { projectFiles, projectNames } from '../project/io/selected-project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { readCredential } from '../terminal/io/prompt.ts';
-
-const NEXT_STEP = 'The services get the change with the next deployment.';
+import { readValue } from '../terminal/io/prompt.ts';
+import { offerApply } from './env-apply.ts';
 
 export const setValues = command({
   name: 'set',
@@ -25,7 +24,10 @@ export const setValues = command({
     'Store variables in the cluster, so that every deployment of the stack can use them. If you give a name without a value, the command prompts for the value or reads it from standard input',
   takes: 'NAME[=VALUE]...',
   flags: {
-    'from-file': { value: 'FILE', about: 'Read the value from a file' },
+    'from-file': {
+      value: 'FILE',
+      about: 'Read the value from a file. A value of several lines is stored unchanged',
+    },
     ...YES,
     ...PROJECT_FLAGS,
   },
@@ -46,28 +48,11 @@ export const setValues = command({
     if (stored.Obstacle !== undefined) throw new Error(stored.Obstacle);
     const Variables: Record<string, string> = {};
     for (const [name = '', value] of pairs)
-      Variables[name] = value ?? (await readCredential(`value of ${name}`, file, '--from-file'));
+      Variables[name] = value ?? (await readValue(`value of ${name}`, file, '--from-file'));
     await storeValues(engine, stack, stored, { Variables }, { isConfirmed: flags.yes });
-    warnOfStoredFiles(stored, Variables);
-    printHint(NEXT_STEP);
+    await offerApply(engine, stack, flags.yes);
   },
 });
-
-/** A service gets the variables of its `env_file` from that file, so it would keep a password that the user wants to replace. */
-function warnOfStoredFiles(stored: StoredValues, changed: StoredValues['Variables']): void {
-  for (const file of Object.keys(stored.Files)) {
-    const own = fileVariables(storedTextData(stored, file), { ...stored.Variables, ...changed });
-    const names = Object.keys(changed).filter(
-      (name) => Object.hasOwn(own, name) && own[name] !== changed[name],
-    );
-    if (names.length > 0)
-      warn(
-        printable(
-          `the stored file ${file} has another value for ${names.join(', ')}, which the services that read this file still get: edit the file, and run "shoal env import ${file}"`,
-        ),
-      );
-  }
-}
 
 export const unsetValues = command({
   name: 'unset',
@@ -92,9 +77,24 @@ export const unsetValues = command({
           `stack ${stack} has no stored value ${missing.join(', ')}, so nothing was removed: its values are ${known.join(', ')}`,
         ),
       );
-    await storeValues(engine, stack, stored, { Unset }, { isConfirmed: flags.yes });
+    const Files = copiesWithout(stored, Unset);
+    await storeValues(engine, stack, stored, { Unset, Files }, { isConfirmed: flags.yes });
+    if (!flags.all) await offerApply(engine, stack, flags.yes);
   },
 });
+
+/** Version 0.7.0 has also stored an imported env file as a whole. Returns the new content of each such copy that defines one of `names`. */
+function copiesWithout(stored: StoredValues, names: readonly string[]): StoredValues['Files'] {
+  const copies = stored.Imported.filter(
+    (file) => Object.hasOwn(stored.Files, file) && !names.includes(file),
+  );
+  const changed = copies.flatMap((file) => {
+    const text = decodeText(storedTextData(stored, file), `the stored file ${file}`);
+    const rest = withoutDefinitions(text, names);
+    return rest === text ? [] : [[file, Buffer.from(rest).toString('base64')]];
+  });
+  return Object.fromEntries(changed);
+}
 
 export const importValues = command({
   name: 'import',
@@ -123,6 +123,6 @@ export const importValues = command({
       await importInputs(engine, stack, project, rest, { isConfirmed: flags.yes });
     }
     if (registries.length > 0) await importLogins(engine, stack, registries);
-    printHint(NEXT_STEP);
+    if (rest.length > 0) await offerApply(engine, stack, flags.yes);
   },
 });

@@ -1,28 +1,32 @@
-import type { ReleaseJson, StackSourceJson } from '../../shared/docker/api/release.ts';
+import type { StackSourceJson } from '../../shared/docker/api/release.ts';
 import { dotenvLine } from '../../shared/project/compose/dotenv.ts';
+import { type Deployed, readDeployed } from '../../shared/project/edit/deployed.ts';
 import { sourceWith } from '../../shared/project/edit/source.ts';
+import {
+  reportValues,
+  type ValueReport,
+  type ValueState,
+} from '../../shared/project/edit/value-changes.ts';
 import {
   type StoredVariable,
   storedVariables,
   variableRows,
 } from '../../shared/project/edit/variables.ts';
-import { stackPath } from '../../shared/project/steps/release.ts';
 import { readValues, type StoredValues } from '../../shared/project/values/stored.ts';
 import { printable } from '../../shared/text/text.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';
-import type { Engine } from '../engine/io/engine.ts';
-import { inform, printLine, printList, warn } from '../output/io/output.ts';
+import { inform, printHint, printLine, printList, warn } from '../output/io/output.ts';
 import { writePrivateFile } from '../output/io/private-file.ts';
 import { argumentStack } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { releasesOf } from '../stack/history.ts';
+import { applyValues } from './env-apply.ts';
 import { importValues, setValues, unsetValues } from './env-change.ts';
 
 export const env = command({
   name: 'env',
   about:
-    'List the variables of a stack, or write them to an env file. The list has the values that are stored in the cluster for the stack, and the variables that its last deployment used',
+    'List the variables of a stack, or write them to an env file. The list has the stored values and the variables of the running version, with the services that get each one, and shows which changes are pending',
   takes: '[STACK]',
   flags: {
     values: { about: 'Also print the values, which can be passwords' },
@@ -40,22 +44,29 @@ export const env = command({
     ...PROJECT_FLAGS,
   },
   examples: ['shoal env', 'shoal env --output .env', 'shoal env --stored api.env --output api.env'],
-  subcommands: [setValues, unsetValues, importValues],
+  subcommands: [setValues, unsetValues, importValues, applyValues],
   async run({ engine, flags, rest }) {
     const { output, stored } = flags;
     if (output === '-' || output === '')
       throw new UsageError('--output needs the path of a file: to print the values, use --values');
     const stack = await argumentStack(engine, flags, rest);
-    const values = await readValues(engine, stack);
-    const { source, origin } = await newestSource(engine, stack, values.Revision !== 0);
+    const [values, deployed] = await Promise.all([
+      readValues(engine, stack),
+      readDeployed(engine, stack),
+    ]);
+    const { source, origin } = deployedSource(deployed, values.Revision !== 0);
     const content = stored === undefined ? undefined : storedContent(source, values, stored);
     const all = allVariables(source, origin, values);
     if (output === undefined) {
-      const rows = [...all, ...otherValues(values)];
+      const report = deployed.release?.Source && reportValues(deployed, source, values);
+      const rows = [...withStates(all, values, report), ...otherValues(values, report)];
       const selected = rows.filter(
         ({ name, file }) => stored === undefined || [file, name].includes(stored),
       );
-      return list(flags, selected, flags.values === true);
+      list(flags, selected, flags.values === true);
+      if (selected.some(({ state }) => state === 'pending'))
+        printHint(`To release the pending changes, run "shoal env apply --stack ${stack}".`);
+      return;
     }
     // A stored value follows the deployed one of its name, and is the one that the next deployment gets.
     const own = new Map(
@@ -69,7 +80,13 @@ export const env = command({
   },
 });
 
-type Row = StoredVariable & Readonly<{ origin: string; usedBy?: string }>;
+type Row = StoredVariable &
+  Readonly<{
+    origin: string;
+    isStored?: boolean;
+    usedBy?: readonly string[] | undefined;
+    state?: ValueState | undefined;
+  }>;
 
 /** Returns the deployed and the stored variables. A name is listed twice if the two values differ. */
 function allVariables(source: StackSourceJson, origin: string, values: StoredValues): Row[] {
@@ -80,6 +97,7 @@ function allVariables(source: StackSourceJson, origin: string, values: StoredVal
       name,
       value,
       isOfProject: true,
+      isStored: true,
       origin: values.Generated.includes(name) ? 'stored (x-generate)' : 'stored',
     }));
   const isStored = ({ name, value, isOfProject }: StoredVariable) =>
@@ -96,15 +114,47 @@ function allVariables(source: StackSourceJson, origin: string, values: StoredVal
   ];
 }
 
+/** Adds the services and the states. A deployed value stays in the list only if no stored one replaces it. */
+function withStates(
+  rows: readonly Row[],
+  values: StoredValues,
+  report: ValueReport | undefined,
+): Row[] {
+  if (report === undefined) return [...rows];
+  const { usersOf, states } = report;
+  const isStored = (name: string) => Object.hasOwn(values.Variables, name);
+  const shown = rows.filter(
+    ({ name, ...row }) => row.isStored || !states.has(name) || states.get(name) === 'overridden',
+  );
+  const removed = [...states.keys()]
+    .filter((name) => !isStored(name) && !Object.hasOwn(values.Files, name))
+    .map(
+      (name): Row => ({ name, value: '', isOfProject: false, isStored: true, origin: 'removed' }),
+    );
+  return [...shown, ...removed].map((row) => ({
+    ...row,
+    usedBy: usersOf(row.name),
+    state: row.isStored
+      ? states.get(row.name)
+      : usersOf(row.name).length > 0
+        ? 'applied'
+        : 'unused',
+  }));
+}
+
 /** Returns the stored files and logins, whose content is never listed. */
-function otherValues({ Files, Logins }: StoredValues): Row[] {
-  const rows = (names: object, origin: string, usedBy: string) =>
+function otherValues({ Files, Logins }: StoredValues, report: ValueReport | undefined): Row[] {
+  const rows = (names: object, origin: string) =>
     Object.keys(names)
       .sort()
-      .map((name) => ({ name, value: '', isOfProject: false, origin, usedBy }));
+      .map((name) => ({ name, value: '', isOfProject: false, origin }));
   return [
-    ...rows(Files, 'stored file', 'Compose files'),
-    ...rows(Logins, 'stored login', 'images'),
+    ...rows(Files, 'stored file').map((row) => ({
+      ...row,
+      usedBy: report?.usersOf(row.name),
+      state: report?.states.get(row.name),
+    })),
+    ...rows(Logins, 'stored login').map((row) => ({ ...row, usedBy: ['images'] })),
   ];
 }
 
@@ -129,28 +179,27 @@ function list(
   variables: readonly Row[],
   withValues: boolean,
 ): void {
-  const objects = variables.map(({ name, value, origin, usedBy, isOfProject }) => ({
+  const objects = variables.map(({ name, value, origin, usedBy = [], state = '' }) => ({
     Name: name,
     Source: origin,
-    UsedBy: usedBy ?? (isOfProject ? 'Compose files' : 'env_file'),
+    UsedBy: usedBy.join(', '),
+    State: state,
     ...(withValues && { Value: value }),
   }));
   printList(flags, objects, {
-    headings: ['NAME', 'SOURCE', 'USED BY', ...(withValues ? ['VALUE'] : [])],
+    headings: ['NAME', 'SOURCE', 'USED BY', 'STATE', ...(withValues ? ['VALUE'] : [])],
     rows: objects.map((one) => Object.values(one).map(printable)),
   });
 }
 
 /** `origin` names what has supplied the variables that no stored file defines. A stack with stored values needs no release. */
-async function newestSource(
-  engine: Engine,
-  stack: string,
+function deployedSource(
+  { stack, release }: Deployed,
   hasValues: boolean,
-): Promise<Readonly<{ source: StackSourceJson; origin: string }>> {
-  const [newest] = await releasesOf(engine, stack);
+): Readonly<{ source: StackSourceJson; origin: string }> {
   const none = { source: sourceWith(''), origin: '' };
-  if (newest === undefined && hasValues) return none;
-  if (newest === undefined)
+  if (release === undefined && hasValues) return none;
+  if (release === undefined)
     throw new Error(
       `stack ${stack} has no release that you are allowed to read: see "shoal stack ls"`,
     );
@@ -160,11 +209,12 @@ async function newestSource(
     Source,
     SourceWithheld,
     VariablesFiles = ['an env file'],
-  } = await engine.get<ReleaseJson>(`${stackPath(stack)}/releases/${newest.Number}?source=1`);
+  } = release;
   if (Source === undefined && hasValues) {
-    warn(
-      `release ${number} has no variables that you can read, so only the stored values are included`,
-    );
+    const reason = SourceWithheld
+      ? `you are not allowed to read the variables of release ${number}`
+      : `the cluster does not have the Compose files of release ${number}`;
+    warn(`${reason}, so only the stored values are included`);
     return none;
   }
   if (SourceWithheld)
@@ -173,11 +223,12 @@ async function newestSource(
     );
   if (Source === undefined)
     throw new Error(
-      `release ${number} of stack ${stack} has no stored variables that you can read: deploy the project again from a directory that has them`,
+      `release ${number} of stack ${stack} has no stored variables: deploy the project again from a directory that has them`,
     );
   if (State !== 'deployed')
     inform(`these variables are from release ${number}, whose state is "${State}"`);
-  return { source: Source, origin: [...VariablesFiles, 'the shell'].join(' or ') };
+  const origins = release.Commit ? VariablesFiles : [...VariablesFiles, 'the shell'];
+  return { source: Source, origin: origins.join(' or ') || 'last deployment' };
 }
 
 function storedContent(

@@ -1,5 +1,4 @@
-import { parseDotenv } from '../../shared/project/compose/dotenv.ts';
-import { atFile } from '../../shared/project/compose/environment.ts';
+import { atFile, parseDotenv } from '../../shared/project/compose/dotenv.ts';
 import { readTextFile } from '../../shared/text/io/text-file.ts';
 import { UsageError } from '../command-line/arguments.ts';
 import { command } from '../command-line/command.ts';

@@ -27,41 +27,16 @@ import {
 } from '../stack/history.ts';
 import { CONFLICT_FLAGS, fileChoicesOf, LOAD_FLAGS } from '../stack/load/flags.ts';
 import type { NameCheck } from '../stack/load/load.ts';
+import { NOTE, RELEASE_FLAGS, releaseTimeoutMs } from '../stack/release/flags.ts';
 import { removeKeepingData, removeWithData } from '../stack/remove.ts';
-import { reportingOf, VERBOSE_FLAG } from '../stack/report/reporting.ts';
+import { reportingOf } from '../stack/report/reporting.ts';
 import { rollBackStack, rollbackDifference } from '../stack/rollback.ts';
 import { nodesOfTasks } from '../task/io/task-nodes.ts';
 import { DETACH } from './service.ts';
 
-const NOTE = {
-  note: {
-    value: 'TEXT',
-    about: "Store a note, such as a commit ID, with this release in the stack's history",
-  },
-} as const satisfies Flags;
-
 const NO_COLOR = {
   'no-color': { about: 'Disable colored output, like the environment variable NO_COLOR' },
 } as const satisfies Flags;
-
-const RELEASE_FLAGS = {
-  ...VERBOSE_FLAG,
-  timeout: {
-    ...TIMEOUT_FLAG.timeout,
-    about:
-      'Maximum time to wait for services to converge, applied separately to each wait during the deployment (default: 15m, plus the timeouts of pre_start steps)',
-  },
-  'allow-downtime': {
-    about: 'Update services even if that leaves too few ready replicas',
-  },
-  'allow-shared-volumes': {
-    about: 'Let services write to a volume or a host path that another stack writes to',
-  },
-} as const satisfies Flags;
-
-function releaseTimeoutMs(timeout: string | undefined): number | undefined {
-  return timeout === undefined ? undefined : Math.ceil(parseTimeoutMs(timeout));
-}
 
 function parseExpiryMs(expires: string | undefined): number | undefined {
   if (expires === undefined) return undefined;

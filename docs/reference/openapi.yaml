@@ -816,6 +816,9 @@ paths:
                 Edit:
                   description: Marks a deployment that edits the stored files, which the users' own files then lack.
                   type: boolean
+                AppliesValues:
+                  description: With `Edit`, marks a deployment that only applies the stored values. The stack keeps its commit, and still follows its branch.
+                  type: boolean
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
                   type: integer
@@ -1089,6 +1092,9 @@ paths:
                     type: string
                 Edit:
                   description: Marks a deployment that edits the stored files, which the users' own files then lack.
+                  type: boolean
+                AppliesValues:
+                  description: With `Edit`, marks a deployment that only applies the stored values. The stack keeps its commit, and still follows its branch.
                   type: boolean
                 ExpiresInMs:
                   description: The time until the stack is removed. 0 makes it permanent.
@@ -9371,6 +9377,9 @@ components:
           additionalProperties:
             type: string
           description: All files other than Compose files. They are stored in the same secret.
+        Values:
+          description: Present if the source depends on stored values, or has `Defaults`. It is stored in the same secret.
+          $ref: '#/components/schemas/SourceValues'
       required:
         - Directory
         - Roots
@@ -9517,6 +9526,11 @@ components:
             type: string
         Imported:
           description: The env files whose variables were imported.
+          type: array
+          items:
+            type: string
+        Legacy:
+          description: The variables and files that version 0.7.0 has stored. Such a variable does not reach services through `env_file`. Absent while a manager runs 0.7.0, in which case that applies to all of them.
           type: array
           items:
             type: string
@@ -11098,6 +11112,47 @@ components:
         - To
         - NodeName
         - SetAside
+    SourceValues:
+      description: What a client needs to resolve the variables of a source again with other stored values.
+      type: object
+      properties:
+        Stored:
+          type: object
+          additionalProperties:
+            type: string
+          description: The stored variables that the source uses. They override its env files.
+        Digests:
+          type: object
+          additionalProperties:
+            type: string
+          description: A digest of each variable and file that the stack had stored, by name.
+        Defaults:
+          description: An env file with the definitions that the source needs from the env files that it does not include.
+          type: string
+        ListFiles:
+          description: The env files besides `.env` that supply all stored variables to a service.
+          type: array
+          items:
+            type: string
+        Overrides:
+          description: The definitions that override a stored variable, because their files were not committed.
+          type: array
+          items:
+            type: object
+            properties:
+              File:
+                type: string
+              Name:
+                type: string
+            required:
+              - File
+              - Name
+      required:
+        - Stored
+        - Digests
+        - Defaults
+        - ListFiles
+        - Overrides
     PlanFacts:
       description: The facts about a release's changes that only the managers have.
       type: object

@@ -19,14 +19,18 @@ export type PollResult =
   | Readonly<{ kind: 'found'; hash: string }>
   | Readonly<{ kind: AccessFailureKind; message: string }>;
 
+/** The variables and files that a commit needs, and that are neither in the repository nor stored. */
+type Missing = Readonly<{ missingValues?: readonly string[] }>;
+
 export type Outcome =
   /** The client has finished. If it has recorded a release, the state of that release counts instead. */
   | Readonly<{ kind: 'done' }>
-  | Readonly<{ kind: 'waiting'; questions: readonly GitQuestion[]; plan: readonly string[] }>
+  | (Readonly<{ kind: 'waiting'; questions: readonly GitQuestion[]; plan: readonly string[] }> &
+      Missing)
   /** The branch has moved to another commit since the poll. */
   | Readonly<{ kind: 'moved'; hash: string }>
   /** `retry` is a failure that can end without a new commit. */
-  | Readonly<{ kind: 'failed' | 'retry'; message: string }>;
+  | (Readonly<{ kind: 'failed' | 'retry'; message: string }> & Missing);
 
 /** With `incomplete`, the client has changed nothing. The agent downloads the submodules, and runs the client again. */
 export type ClientOutcome =

@@ -106,6 +106,15 @@ const TABLE = {
     requiredInLog: false,
     requiresAllNodes: true,
   },
+  'variable-list': {
+    title: 'stored variables in env files, and "shoal env apply"',
+    usage:
+      'Automatic. A variable that you store before all managers support the feature does not reach services through `env_file`.',
+    since: '0.8.0',
+    // An older leader would forget which variables reach env files, and would pause Git for a release that applies values.
+    detect: {},
+    requiredInLog: false,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

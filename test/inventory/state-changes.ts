@@ -62,6 +62,12 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     gates: ['release', 'start', 'stop'],
     notSearched: 'It runs "deploy", which is searched.',
   },
+  'release the stored values of a stack': {
+    commands: list('env apply'),
+    routes: [],
+    gates: ['release', 'start', 'stop'],
+    notSearched: 'It submits its changes as a release, like "deploy", which is searched.',
+  },
   'roll a stack back, or cancel its release': {
     commands: list('rollback, stack rollback, stack cancel'),
     routes: list('POST /stacks/{name}/rollback, POST /stacks/{name}/cancel'),

@@ -143,7 +143,7 @@ export const WITHOUT_ROW: Readonly<Record<string, readonly string[]>> = {
     node leave, service rm, stack prune, stack rm, secret rm, config rm, network rm, dns disable,
     volume rm, alert sink rm, user rm, token rm, backup off`),
   'replace everything with a file, a release or a backup': list(`deploy, rollback, stack deploy,
-    stack rollback, backup restore, backup recover, backup restore cluster, backup restore volume`),
+    env apply, stack rollback, backup restore, backup recover, backup restore cluster, backup restore volume`),
   'select a context, which is their only setting': ['context use'],
   'start or control an operation': list(`run, exec, attach, cp, port-forward, dashboard, git sync,
     git approve, cluster prepare, cluster readdress, cluster upgrade, cluster maintenance,

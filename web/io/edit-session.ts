@@ -124,7 +124,11 @@ function stackSession(deployed: Deployed, base: Source | undefined, hashes: Hash
         draft,
         warning: '',
       };
-    if (sameValue(now.stored, draft)) {
+    // A release adds the stored values to the draft.
+    if (
+      now.stored &&
+      sameValue({ ...now.stored, Values: undefined }, { ...draft, Values: undefined })
+    ) {
       const warning = `Release ${now.release?.Number} already has your changes.`;
       return { session: stackSession(now, now.stored, hashes), draft, warning, isRecorded: true };
     }

@@ -68,10 +68,12 @@ export async function runGitDeploy([
   observeReadsWith((path) => gaps.note(path));
   const write = (result: ClientResult) =>
     writeFileSync(resultPath, JSON.stringify({ ...result, images: reuse.images }));
-  const outcome = await deployCommit(engine, job, reuse, gaps, () => write({})).then(
+  const missing = new Set<string>();
+  const outcome = await deployCommit(engine, job, reuse, gaps, missing, () => write({})).then(
     (): Outcome => ({ kind: 'done' }),
     // Missing content can cause any error.
-    (error: unknown) => gaps.outcome() ?? outcomeOf(engine, error),
+    (error: unknown) =>
+      gaps.outcome() ?? { ...outcomeOf(engine, error), missingValues: [...missing] },
   );
   write({ outcome });
 }
@@ -81,6 +83,7 @@ async function deployCommit(
   job: DeployJob,
   reuse: BuildReuse,
   gaps: CheckoutGaps,
+  missing: Set<string>,
   onBuilt: () => void,
 ): Promise<void> {
   const { stack, settings, approval } = job;
@@ -132,6 +135,11 @@ async function deployCommit(
         ),
       async review(change, findings) {
         requireComplete(gaps);
+        // A stored value also answers the questions about generated variables.
+        const drawn = findings.flatMap((one) =>
+          one.code === 'value-generated-for-data' ? one.variables : [],
+        );
+        for (const name of [...change.adoptedVariables, ...drawn]) missing.add(name);
         await review(engine, job, change, findings, options);
       },
       // A manager of 0.7.0 rolls back only on request, and then also a database.
@@ -141,9 +149,10 @@ async function deployCommit(
           : upgradedDatabases(planInput.transition).length === 0,
     },
   };
+  const onMissing = (name: string) => missing.add(name);
   await deploy(
     engine,
-    { flags, rest: [], prefersStored: true, keepsTags: true, isFromGit: true },
+    { flags, rest: [], isCheckout: true, onMissing, keepsTags: true, isFromGit: true },
     options,
   );
 }

@@ -5,11 +5,15 @@ import { basename, resolve } from 'node:path';
 import type { StackValuesChangeJson } from '../../../shared/docker/api/stack-values.ts';
 import { loginKey } from '../../../shared/docker/login.ts';
 import { isShoalError } from '../../../shared/errors.ts';
-import { parseDotenv } from '../../../shared/project/compose/dotenv.ts';
-import { atFile } from '../../../shared/project/compose/environment.ts';
+import { atFile, parseDotenv } from '../../../shared/project/compose/dotenv.ts';
 import { ALL_COMPOSE } from '../../../shared/project/compose/meaning.ts';
 import { Entry } from '../../../shared/project/compose/reader.ts';
-import { SELECTING_VARIABLES, storedNameOf } from '../../../shared/project/values/names.ts';
+import { referencesOf } from '../../../shared/project/edit/source.ts';
+import {
+  SELECTING_VARIABLES,
+  storedNameOf,
+  VARIABLES_FILE,
+} from '../../../shared/project/values/names.ts';
 import {
   changeValues,
   readValues,
@@ -33,13 +37,33 @@ export function inputsOf(project: ProjectFiles): string[] {
 }
 
 /** Returns the files that the Compose files name, other than Compose files. */
-function referencedFiles({ load, inputs }: ProjectFiles): string[] {
+function referencedFiles(project: ProjectFiles): string[] {
+  const contents = contentFiles(project);
+  const { substitutes = [], otherFiles } = project.inputs;
+  const actual = new Map([...substitutes].map(([own, path]) => [path, own]));
+  return [...otherFiles.keys(), ...contents].map((path) => actual.get(path) ?? path);
+}
+
+/** Returns the files of the secrets and configs. */
+function contentFiles({ load }: ProjectFiles): string[] {
   const file = new Entry(load(ALL_COMPOSE).tree, '');
-  const contents = ['secrets', 'configs']
+  return ['secrets', 'configs']
     .flatMap((part) => (file.at(part).isGiven ? file.at(part).entries : []))
     .flatMap(([, each]) => (each.at('file').isGiven ? each.at('file').text : []));
-  const substitutes = new Map([...(inputs.substitutes ?? [])].map(([own, path]) => [path, own]));
-  return [...inputs.otherFiles.keys(), ...contents].map((path) => substitutes.get(path) ?? path);
+}
+
+/** Reports whether a secret or config has a file as its content. A project may not load until its values are stored. */
+function isContent(project: ProjectFiles, path: string): boolean {
+  try {
+    return contentFiles(project).includes(path);
+  } catch (error) {
+    if (!isShoalError(error, 'invalid-argument')) throw error;
+    const { contentFiles: written } = referencesOf({
+      Files: Object.fromEntries(project.inputs.composeFiles),
+      EnvFiles: {},
+    });
+    return written.some((each) => resolve(project.directory, each) === path);
+  }
 }
 
 /** A project may not load until its values are stored. Then a file counts if the text of a Compose file has its name. */
@@ -56,8 +80,8 @@ function referencedAmong(project: ProjectFiles, paths: readonly string[]): strin
 }
 
 /**
- * Stores each file that the Compose files name, and the variables of every other file. A `.env` that is also an `env_file`
- * is stored in both ways. Without a `project`, all files supply variables.
+ * Stores each file that the Compose files name, and the variables of every other file. An env file of the project, such as `.env`,
+ * supplies variables even if it is also an `env_file`. Without a `project`, all files supply variables.
  */
 export async function importInputs(
   engine: Engine,
@@ -76,17 +100,28 @@ export async function importInputs(
   const Variables: Record<string, string> = {};
   const Files: Record<string, string> = {};
   const Imported: string[] = [];
+  /** The copies that version 0.7.0 has stored besides the variables. */
+  const Unset: string[] = [];
   for (const given of paths) {
     const path = resolve(given);
     const name = storedNameOf(project?.directory ?? resolve(), path);
-    if (referenced.includes(path)) Files[name] = Buffer.from(bytesIn(path)).toString('base64');
-    if (referenced.includes(path) && !project?.inputs.variablesFiles.includes(path)) continue;
+    const isList =
+      !referenced.includes(path) ||
+      name === VARIABLES_FILE ||
+      project?.inputs.variablesFiles.includes(path);
+    // While a manager runs 0.7.0, stored variables do not reach an `env_file`.
+    const isFile =
+      referenced.includes(path) &&
+      (!isList || stored.Legacy === undefined || (project && isContent(project, path)));
+    if (isFile) Files[name] = Buffer.from(bytesIn(path)).toString('base64');
+    else if (Object.hasOwn(stored.Files, name) && stored.Imported.includes(name)) Unset.push(name);
+    if (!isList) continue;
     Object.assign(Variables, await variablesToImport(given, { ...stored.Variables, ...Variables }));
     if (given !== '-') Imported.push(name);
   }
   if (Object.keys({ ...Variables, ...Files }).length === 0)
     throw new Error(`${paths.join(', ')} has no variables, so nothing was stored`);
-  await storeValues(engine, stack, stored, { Variables, Files, Imported }, consent);
+  await storeValues(engine, stack, stored, { Variables, Files, Imported, Unset }, consent);
 }
 
 async function variablesToImport(

@@ -15,7 +15,7 @@ import {
   requireEnvironment,
   variablesFileOf,
 } from '../environment.ts';
-import { type VariableSources, variablesFiles, variablesIn } from './variables.ts';
+import { type EnvFileSelection, variablesFiles, variablesIn } from './variables.ts';
 
 export type ProjectNames = Readonly<{
   /** The stack of the environment, or else `COMPOSE_PROJECT_NAME`, or else `fileName`. */
@@ -65,7 +65,7 @@ export function acceptEnvironment(name: string, stack?: string): void {
 /** Finds and parses the Compose files. Returns undefined if there are none. A required variable can still be missing, because the cluster may store it. */
 export async function locate(
   given: readonly string[],
-  sources: VariableSources,
+  sources: EnvFileSelection,
   directory: string | undefined,
 ): Promise<Located | undefined> {
   const { environment } = sources;

@@ -7,12 +7,20 @@ import { loadCompose } from '../../../shared/project/compose/load.ts';
 import { ALL_COMPOSE, type MeaningOf } from '../../../shared/project/compose/meaning.ts';
 import { mountPathOf } from '../../../shared/project/compose/paths.ts';
 import { activeProfiles } from '../../../shared/project/compose/profiles.ts';
-import { unsetText } from '../../../shared/project/compose/unset-variables.ts';
+import { UNSET_IN_DOTENV, unsetText } from '../../../shared/project/compose/unset-variables.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
+import { contentSources } from '../../../shared/project/edit/references.ts';
 import type { Project } from '../../../shared/project/resolve/client.ts';
 import { COMMIT_VARIABLE } from '../../../shared/project/resolve/kept-commit.ts';
 import type { Generation } from '../../../shared/project/values/generation.ts';
 import {
+  ANY_VARIABLE,
+  storedNameOf,
+  VARIABLES_FILE,
+} from '../../../shared/project/values/names.ts';
+import type { Conflict, StoredReach } from '../../../shared/project/values/resolve.ts';
+import {
+  listedVariables,
   NO_VALUES,
   type StoredValues,
   storedFile,
@@ -20,7 +28,7 @@ import {
 } from '../../../shared/project/values/stored.ts';
 import { checkedInnerFile } from '../../../shared/project/values/x-generate.ts';
 import { type Checkout, checkoutOf } from '../../files/io/checkout.ts';
-import { readComposeText } from '../../files/io/input-file.ts';
+import { bytesIn, readComposeText } from '../../files/io/input-file.ts';
 import { noteRead } from '../../files/io/read-observer.ts';
 import { environmentOfStack, rejectDefaultVariables, variablesFileOf } from '../environment.ts';
 import {
@@ -46,8 +54,10 @@ export type ProjectOptions = Readonly<{
 export type ValueOptions = Readonly<{
   /** Reads the stored values of the project's stack. They supply the variables and files that the project lacks. */
   storedValues?: (project: ProjectIdentity) => Promise<StoredValues>;
-  /** Lets the stored values override the project's env files and other files, which can hold placeholders. */
-  prefersStored?: boolean | undefined;
+  /** Set if all files of the project are committed, so that Git need not be asked. */
+  isCheckout?: boolean | undefined;
+  /** Receives the name of each variable and file that the project needs and lacks, also if loading then fails. */
+  onMissing?: ((name: string) => void) | undefined;
 }>;
 
 /** The parts of a project that select its stack. They never depend on stored values. */
@@ -89,7 +99,7 @@ export async function readProject(
   envFiles: readonly string[] = [],
   options: ProjectOptions & ValueOptions = {},
 ): Promise<ProjectFiles> {
-  const { environment, storedValues, prefersStored = false } = options;
+  const { environment, storedValues, isCheckout = false, onMissing } = options;
   const local = { envFiles, environment };
   const located = await locate(given, local, options.directory);
   if (located === undefined) throw noComposeFile(options.directory);
@@ -100,12 +110,35 @@ export async function readProject(
     environmentOfStack: (stack: string) => environmentOfStack(own.roots, stack),
   };
   const stored = (await storedValues?.(identity)) ?? NO_VALUES;
-  const { generation, sources } = withStoredVariables(own, local, stored, prefersStored);
-  const dotenvNotes: Note[] = [];
-  const project = variablesIn(own.directory, sources, 'compose', undefined, dotenvNotes);
+  const storedInputs = withStoredVariables(own, local, stored, isCheckout);
+  const { generation, values, selection: sources, overrides, isPreferred } = storedInputs;
+  const dotenvNotes = new Map<string, Note>();
+  const conflicts: Conflict[] = [];
+  const project = variablesIn(own.directory, sources, 'compose', undefined, {
+    onConflict: (conflict) => conflicts.push({ ...conflict, file: resolve(conflict.file) }),
+    onUnset(name, file, line) {
+      onMissing?.(name);
+      const place = { file, line, directory: own.directory };
+      dotenvNotes.set(`${file}:${line}`, { place, path: '', text: UNSET_IN_DOTENV });
+    },
+  });
+  for (const name of own.roots.flatMap((root) => contentSources(root, 'environment')))
+    if (project[name] === undefined) onMissing?.(name);
+  const variablesFile = environment === undefined ? VARIABLES_FILE : variablesFileOf(environment);
+  const listFiles = [...new Set([VARIABLES_FILE, variablesFile, ...stored.Imported])];
+  const isListFile = (path: string) => listFiles.includes(storedNameOf(own.directory, path));
   const storedAt = (path: string) => {
-    const data = storedFile(stored, own.directory, path);
-    return data && (prefersStored || !existsSync(path)) ? data : undefined;
+    const [name, data] = [
+      storedNameOf(own.directory, path),
+      storedFile(stored, own.directory, path),
+    ];
+    if (!existsSync(path)) {
+      if (data === undefined) onMissing?.(name);
+      return data;
+    }
+    return data && (Buffer.from(data).equals(bytesIn(path)) || isPreferred(path, name))
+      ? undefined
+      : data;
   };
   const exists = (path: string) => existsSync(path) || storedAt(path) !== undefined;
   const { parseYaml } = await yaml();
@@ -117,14 +150,20 @@ export async function readProject(
 
   const [composeFiles, otherFiles] = [new Map(own.texts), new Map<string, string>()];
   const substitutes = new Map<string, string>();
+  const variablesPaths = variablesFiles(own.directory, sources, 'compose').map((path) =>
+    resolve(path),
+  );
   const inputs: ProjectInputs = {
     directory: own.directory,
     roots: own.texts.map(([path]) => path),
     composeFiles,
     otherFiles,
     substitutes,
-    variablesFiles: variablesFiles(own.directory, sources, 'compose').map((path) => resolve(path)),
+    variablesFiles: variablesPaths,
     profiles,
+    ...(values.Legacy && {
+      values: { stored: values, listFiles, variablesTexts: variablesPaths.map(readComposeText) },
+    }),
   };
   const referenced = new Set<string>();
   const recorded = (files: Map<string, string>, path: string, actual = path) => {
@@ -136,12 +175,26 @@ export async function readProject(
     if (actual !== path) substitutes.set(actual, path);
     return text;
   };
+  const listed = Object.keys(listedVariables(values));
+  const actualPath = (path: string) =>
+    inEnvironment(path, own.directory, environment, (each) => listed.length > 0 || exists(each));
   const otherText = (path: string) => {
-    const actual = inEnvironment(path, own.directory, environment, exists);
+    const actual = actualPath(path);
     noteRead(actual);
-    return exists(actual) ? recorded(otherFiles, path, actual) : undefined;
+    if (exists(actual)) return recorded(otherFiles, path, actual);
+    if (listed.length === 0 && isListFile(path)) onMissing?.(ANY_VARIABLE);
+    return undefined;
   };
-  const variablesFile = environment === undefined ? '.env' : variablesFileOf(environment);
+  const reach: StoredReach = {
+    names: listed,
+    isListFile,
+    overrides(definition) {
+      const file = actualPath(definition.file);
+      // The project's variables already have the values of its own env files.
+      if (inputs.variablesFiles.includes(file) || storedAt(file) !== undefined) return false;
+      return overrides({ ...definition, file });
+    },
+  };
 
   const checkout = checkoutOf(own.directory);
   const ofCommit = checkout && { [COMMIT_VARIABLE]: checkout.commit };
@@ -152,6 +205,7 @@ export async function readProject(
     const loaded = loadCompose(own.roots, {
       variables,
       variablesFile,
+      stored: reach,
       meaningOf,
       ...(meaningOf !== ALL_COMPOSE && { swarm }),
       profiles: activeProfiles(profiles, variables),
@@ -161,6 +215,7 @@ export async function readProject(
         text: otherText,
       },
       unset: (variable, location) => {
+        onMissing?.(variable);
         const text = unsetText(variable, variablesFile);
         if (!unset.has(variable)) unset.set(variable, { place: location, path: '', text });
         return '';
@@ -174,11 +229,15 @@ export async function readProject(
     );
     usesSwarm ||= isMixed;
     const shared = isMixed ? { ...variables, ...swarm.variables } : variables;
-    const overridden = prefersStored ? overriddenNotes(inputs, project, stored, stack ?? '') : [];
+    const ofServices = [...loaded.envFileUses.values()]
+      .flatMap((use) => use.conflicts.map((one) => ({ ...one, file: actualPath(one.file) })))
+      .filter(({ file }) => !inputs.variablesFiles.includes(file));
+    const subject = { stack, directory: own.directory };
+    const overridden = overriddenNotes(subject, storedInputs, [...conflicts, ...ofServices]);
     return {
       ...loaded,
       unsetVariables: [...unset.keys()],
-      notes: [...dotenvNotes, ...overridden, ...unset.values(), ...loaded.notes],
+      notes: [...dotenvNotes.values(), ...overridden, ...unset.values(), ...loaded.notes],
       variables: shared,
       storedFile: storedAt,
     };
@@ -241,11 +300,11 @@ function inEnvironment(
   path: string,
   directory: string,
   environment: string | undefined,
-  exists: (path: string) => boolean,
+  isAvailable: (path: string) => boolean,
 ): string {
   if (environment === undefined || resolve(path) !== join(directory, '.env')) return path;
   const own = join(directory, variablesFileOf(environment));
-  if (exists(own) || !existsSync(path)) return own;
+  if (isAvailable(own) || !existsSync(path)) return own;
   throw new ShoalError(
     'invalid-argument',
     `the Compose files read .env, which ${variablesFileOf(environment)} replaces in environment ${environment}: create that file`,

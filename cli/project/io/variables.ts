@@ -2,60 +2,45 @@
 
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Note } from '../../../shared/project/compose/check.ts';
-import { parseDotenv } from '../../../shared/project/compose/dotenv.ts';
-import { atFile } from '../../../shared/project/compose/environment.ts';
 import type { Variables } from '../../../shared/project/compose/interpolate.ts';
 import type { Meaning } from '../../../shared/project/compose/meaning.ts';
-import { UNSET_IN_DOTENV } from '../../../shared/project/compose/unset-variables.ts';
+import {
+  type ResolveOptions,
+  resolveVariables,
+  type VariableSources,
+} from '../../../shared/project/values/resolve.ts';
 import { readComposeText } from '../../files/io/input-file.ts';
 import { noteRead } from '../../files/io/read-observer.ts';
 import { variablesFileOf } from '../environment.ts';
 
 /** Selects the env files that supply the variables of a project. */
-export type VariableSources = Readonly<{
+export type EnvFileSelection = Readonly<{
   envFiles: readonly string[];
   environment: string | undefined;
-  /** The variables from the cluster. `below` are defaults for the env files, and `above` override everything. */
-  stored?: Readonly<Record<'below' | 'above', Variables>>;
+  /** The variables of the shell and of the cluster. By default, only the shell has variables. */
+  others?: Omit<VariableSources, 'files'>;
 }>;
 
-/** Returns the variables of a project. The environment overrides the files, and a later file overrides an earlier one. */
+/** Returns the variables of a project. */
 export function variablesIn(
   directory: string,
-  sources: VariableSources,
+  selection: EnvFileSelection,
   meaning: Meaning,
   missing?: string,
-  notes: Note[] = [],
+  options: Pick<ResolveOptions, 'onUnset' | 'onConflict'> = {},
 ): Variables {
-  let found: Variables = {};
-  const { below = {}, above = {} } = sources.stored ?? {};
-  const given = { ...process.env, ...above };
-  for (const path of variablesFiles(directory, sources, meaning)) {
-    const text = readComposeText(path);
-    const earlier = withDefaults(found, below);
-    const onUnset = (_: string, line: number) => {
-      const last = notes.at(-1)?.place;
-      if (last?.file === path && last.line === line) return;
-      notes.push({ place: { file: path, line, directory }, path: '', text: UNSET_IN_DOTENV });
-    };
-    found = {
-      ...found,
-      ...atFile(path, () => parseDotenv(text, given, { meaning, earlier, missing, onUnset })),
-    };
-  }
-  return { ...withDefaults(found, below), ...given };
-}
-
-function withDefaults(variables: Variables, defaults: Variables): Variables {
-  const missing = Object.entries(defaults).filter(([name]) => variables[name] === undefined);
-  return { ...variables, ...Object.fromEntries(missing) };
+  const { others = { shell: process.env, stored: {}, overrides: () => true } } = selection;
+  const files = variablesFiles(directory, selection, meaning).map((file) => ({
+    file,
+    text: readComposeText(file),
+  }));
+  return resolveVariables({ ...others, files }, { ...options, meaning, missing });
 }
 
 /** Returns the env files that supply the variables of a project. */
 export function variablesFiles(
   directory: string,
-  { envFiles, environment }: VariableSources,
+  { envFiles, environment }: EnvFileSelection,
   meaning: Meaning,
 ): readonly string[] {
   if (environment !== undefined) {

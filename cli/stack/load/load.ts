@@ -35,7 +35,7 @@ import { type Engine, EngineError } from '../../engine/io/engine.ts';
 import type { Checkout } from '../../files/io/checkout.ts';
 import { useRegistryLogins } from '../../image/io/use-logins.ts';
 import { projectWithValues } from '../../project/io/project-values.ts';
-import type { ProjectFiles } from '../../project/io/read-project.ts';
+import type { ProjectFiles, ValueOptions } from '../../project/io/read-project.ts';
 import { servicesIn } from '../../project/stack-name.ts';
 import { buildsOf, type ComposeBuild, currentImages } from './builds.ts';
 import { fileChoicesOf, type LOAD_FLAGS, parseImageRules } from './flags.ts';
@@ -48,10 +48,9 @@ export type NameCheck = (project: ProjectFiles, stack: string) => Promise<void>;
 
 /** The parts of a command line that select a project and its stack. */
 export type Selection = Pick<Call<typeof LOAD_FLAGS>, 'flags' | 'rest'> &
+  Pick<ValueOptions, 'isCheckout' | 'onMissing'> &
   Readonly<{
     checkName?: NameCheck | undefined;
-    /** Lets the stored values override the project's env files. */
-    prefersStored?: boolean;
     /** As in `ImageRules`. */
     keepsTags?: boolean;
     /** Set if the cluster deploys a commit of the branch that the stack follows. */
@@ -104,9 +103,9 @@ export type LoadedStack = Readonly<{
 
 export async function load(
   engine: Engine,
-  { flags, rest, checkName, prefersStored, keepsTags, isFromGit }: Selection,
+  { flags, rest, checkName, isCheckout, onMissing, keepsTags, isFromGit }: Selection,
 ): Promise<LoadedStack> {
-  const { source, stack } = await projectWithValues(engine, { flags, rest, prefersStored });
+  const { source, stack } = await projectWithValues(engine, { flags, rest, isCheckout, onMissing });
   await useRegistryLogins(engine, flags, source.stored.Logins);
   await checkName?.(source, stack);
   return resolveProject(engine, source, {

@@ -75,6 +75,9 @@ const DEPLOYMENT = object({
   'Edit?': boolean(
     "Marks a deployment that edits the stored files, which the users' own files then lack.",
   ),
+  'AppliesValues?': boolean(
+    'With `Edit`, marks a deployment that only applies the stored values. The stack keeps its commit, and still follows its branch.',
+  ),
   'ExpiresInMs?': integer('The time until the stack is removed. 0 makes it permanent.'),
   'ExpiresVolumes?': boolean(
     "With `ExpiresInMs`, the expiry also deletes the stack's own volumes.",

@@ -52,16 +52,22 @@ export function pauseRestoredSources(view: ReadView): StoreAction[] {
 /**
  * Returns the commit of a new release, and the writes for its transaction. They tie the release to its attempt, so a commit
  * gets one release whichever leader fails. A release by anyone else pauses the branch, because the next commit would undo it.
+ * The exception is a release that only applies the stored values.
  */
 export function gitReleaseOf(
   view: ReadView,
   caller: Caller,
-  { stack, number, kind }: Release,
+  { stack, number, kind, appliesValues }: Release,
 ): Readonly<{ commit?: string; actions: StoreAction[] }> {
   const attempt = attemptOf(caller);
   if (attempt === undefined) {
     const source = view.get('gitSource', stack);
     if (source === undefined) return { actions: [] };
+    if (appliesValues) {
+      // An attempt in progress has read the earlier values, so it starts again.
+      const actions = sourceActions(withoutAttempt(source));
+      return { ...(source.deployedCommit !== '' && { commit: source.deployedCommit }), actions };
+    }
     const action = kind === 'rollback' ? 'rolled back the stack' : 'deployed the stack manually';
     const paused = pausedSource(source, `${caller.name} has ${action} (release ${number})`);
     // Whatever becomes of the commit's own release, the stack will not run that commit.

@@ -6,6 +6,7 @@ import { StackValues } from '../../../shared/gen/shoal/v1/releases.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { STACK_VALUES_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { ANY_VARIABLE } from '../../../shared/project/values/names.ts';
 import { createAction, removeAction, updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
 import { invalid, precondition } from '../errors.ts';
@@ -34,6 +35,13 @@ export function utf8FilesOf(view: View, stack: string): Record<string, Buffer> {
 /** Returns a number that changes with the values of a stack, or 0 if it has none. */
 export function valuesRevision(view: View, stack: string): number {
   return valuesSecretOf(view, stack)?.meta?.version ?? 0;
+}
+
+/** Reports whether a stack has a variable or a file with this name. The name can be `ANY_VARIABLE`. */
+export function hasValue(view: View, stack: string, name: string): boolean {
+  const { variables = {}, files = {} } = valuesOf(view, stack) ?? {};
+  if (name === ANY_VARIABLE) return Object.keys(variables).length > 0;
+  return Object.hasOwn(variables, name) || Object.hasOwn(files, name);
 }
 
 export function valueNames({ variables, files, logins }: StackValues): string[] {

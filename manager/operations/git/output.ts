@@ -28,7 +28,7 @@ export function storedOutcome(outcome: Outcome, mask: Mask): Outcome {
   const omitted =
     plan.length > MAX_PLAN_LINES ? [`(${plan.length - MAX_PLAN_LINES} more lines)`] : [];
   return {
-    kind: 'waiting',
+    ...outcome,
     // The next attempt asks the remaining questions.
     questions: questions.slice(0, MAX_PLAN_LINES).map((one) => ({ ...one, text: line(one.text) })),
     plan: [...plan.slice(0, MAX_PLAN_LINES).map(line), ...omitted],

@@ -13,7 +13,7 @@ import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import { logActions } from '../../model/services/git-logs.ts';
 import { sourceActions, unfollowActions } from '../../model/services/git-sources.ts';
 import { stateOf } from '../../model/services/releases.ts';
-import { valuesRevision } from '../../model/services/stack-values.ts';
+import { hasValue, valuesRevision } from '../../model/services/stack-values.ts';
 import { valueMasksOf } from '../../model/services/value-masks.ts';
 import { isDrill } from '../../model/volumes/drill.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
@@ -172,6 +172,7 @@ class GitLoop {
       idleMs: clock.monotonicMs() - endedAtMs,
       release: commit?.release ? releaseProgress(store, stack, commit.release) : undefined,
       valuesRevision: valuesRevision(store, stack),
+      hasValue: (name) => hasValue(store, stack, name),
       isStackAbsent: newest === undefined && servicesOf(store, stack).size === 0,
       isBusy:
         (newest !== undefined && stateOf(newest) === 'deploying') ||

@@ -36,6 +36,8 @@ export type Facts = Readonly<{
   /** Set if the commit has a release. */
   release?: ReleaseProgress | undefined;
   valuesRevision: number;
+  /** Reports whether the stack has stored one of `GitCommit.missingValues`. */
+  hasValue(name: string): boolean;
   /** Whether the stack has neither services nor releases. */
   isStackAbsent: boolean;
   /** Whether another stack is downloading or building, or a release of this stack is advancing. */
@@ -46,6 +48,7 @@ export type Facts = Readonly<{
   newAttempt(): Readonly<{ attempt: string; nodeId: string }>;
 }>;
 
+const MAX_MISSING_VALUES = 200;
 const RETRY_PAUSES = { firstMs: 15_000, lastMs: 120_000 };
 
 /** Returns the next state, or undefined if the stack was removed and no longer follows the branch. */
@@ -89,12 +92,18 @@ function withRun(source: GitSource, { run, nowMs }: Facts): GitSource {
     case 'done':
       return deployed(source, ended, nowMs);
     case 'failed':
-      return { ...source, commit: inState(ended, 'failed', nowMs, outcome.message) };
+      return {
+        ...source,
+        commit: lacking(inState(ended, 'failed', nowMs, outcome.message), outcome),
+      };
     case 'moved':
       return { ...source, head: outcome.hash, commit: inState(ended, 'queued', nowMs) };
     case 'waiting': {
       const asked = { questions: [...outcome.questions], plan: [...outcome.plan] };
-      return { ...source, commit: { ...inState(ended, 'waiting', nowMs), ...asked } };
+      return {
+        ...source,
+        commit: lacking({ ...inState(ended, 'waiting', nowMs), ...asked }, outcome),
+      };
     }
     case 'retry': {
       const sinceMs = commit.retries > 0 ? commit.sinceMs : nowMs;
@@ -106,8 +115,15 @@ function withRun(source: GitSource, { run, nowMs }: Facts): GitSource {
   }
 }
 
+function lacking(
+  commit: GitCommit,
+  outcome: Readonly<{ missingValues?: readonly string[] }>,
+): GitCommit {
+  return { ...commit, missingValues: (outcome.missingValues ?? []).slice(0, MAX_MISSING_VALUES) };
+}
+
 /** Only the release decides whether its commit has succeeded. The attempt ends first, so that its log is complete. */
-function withRelease(source: GitSource, { release, nowMs, valuesRevision }: Facts): GitSource {
+function withRelease(source: GitSource, { release, nowMs }: Facts): GitSource {
   const { commit } = source;
   if (commit?.state !== 'deploying' || commit.attempt !== '' || release === undefined)
     return source;
@@ -116,8 +132,7 @@ function withRelease(source: GitSource, { release, nowMs, valuesRevision }: Fact
     const message = release.kind === 'stalled' ? release.message : '';
     return { ...source, commit: { ...commit, message } };
   }
-  // The attempt can have generated values, which are no reason to try again.
-  const failed = { ...inState(commit, 'failed', nowMs, release.message), valuesRevision };
+  const failed = inState(commit, 'failed', nowMs, release.message);
   return { ...source, commit: failed, deployedCommit: release.keeps ? source.deployedCommit : '' };
 }
 
@@ -144,14 +159,16 @@ function queued(source: GitSource, facts: Facts, isSynced: boolean): GitSource {
   return { ...source, commit: again };
 }
 
-function isDue(commit: GitCommit, { valuesRevision, idleMs }: Facts, isSynced: boolean): boolean {
+function isDue(commit: GitCommit, facts: Facts, isSynced: boolean): boolean {
+  const { valuesRevision, idleMs, hasValue } = facts;
   const hasNewValues = commit.valuesRevision !== valuesRevision;
   switch (commitState(commit)) {
     case 'retrying':
-      return isSynced || hasNewValues || idleMs >= doubledMs(commit.retries, RETRY_PAUSES);
+      return isSynced || idleMs >= doubledMs(commit.retries, RETRY_PAUSES);
     case 'failed':
     case 'waiting':
-      return isSynced || hasNewValues;
+      // A commit whose release has failed lacks no value, so only a request puts it into production again.
+      return isSynced || (hasNewValues && commit.missingValues.some(hasValue));
     case 'deployed':
       // Values often change in several steps, so only a request deploys them.
       return isSynced && hasNewValues;
@@ -183,5 +200,14 @@ export function requeued(commit: GitCommit, nowMs: number): GitCommit {
 }
 
 function inState(commit: GitCommit, state: CommitState, sinceMs: number, message = ''): GitCommit {
-  return { ...commit, state, sinceMs, message, retries: 0, questions: [], plan: [] };
+  return {
+    ...commit,
+    state,
+    sinceMs,
+    message,
+    retries: 0,
+    questions: [],
+    plan: [],
+    missingValues: [],
+  };
 }

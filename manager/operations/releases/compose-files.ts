@@ -22,17 +22,17 @@ import { type Actor, authorize, canChange, type Draft } from './changes.ts';
 import { objectsOf, specsOf } from './history.ts';
 import type { Recorder } from './record.ts';
 
-type Values = Pick<StackSource, 'variables' | 'envFiles'>;
+type Values = Pick<StackSource, 'variables' | 'envFiles' | 'values'>;
 
-const NO_VALUES: Values = { variables: {}, envFiles: {} };
+const NO_VALUES: Values = { variables: {}, envFiles: {}, values: undefined };
 const NAME_SUFFIX_LENGTH = 8;
 
 /** Throws ShoalError `invalid-argument` if a source is incomplete or too large. */
 export function checkSource(source: StackSource): void {
-  const { files = ReleaseSource.create(), variables, envFiles } = source;
+  const { files = ReleaseSource.create(), variables, envFiles, values } = source;
   if (files.roots.length === 0 || !files.roots.every((name) => Object.hasOwn(files.files, name)))
     throw invalid('the source needs at least one root, and a file for each root');
-  if (sourceBytes([...Object.values(files), variables, envFiles]) > MAX_SOURCE_BYTES)
+  if (sourceBytes([...Object.values(files), variables, envFiles, values]) > MAX_SOURCE_BYTES)
     throw invalid(`the Compose files and variables exceed ${MAX_SOURCE_BYTES >> 10} KiB`);
 }
 
@@ -45,9 +45,9 @@ export async function storeSource(
   actor: Actor,
   recorder: Recorder,
   stack: string,
-  { files = ReleaseSource.create(), variables, envFiles }: StackSource,
+  { files = ReleaseSource.create(), variables, envFiles, values }: StackSource,
 ): Promise<string> {
-  const secretId = await secretFor(draft, actor, stack, { variables, envFiles });
+  const secretId = await secretFor(draft, actor, stack, { variables, envFiles, values });
   return recorder.sourceIdOf({ ...files, secretId });
 }
 

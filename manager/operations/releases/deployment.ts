@@ -84,7 +84,8 @@ export async function planDeployment(
   const verdict =
     inputs.length > 0 ? storedVerdict({ inputs, addresses: [], omitted: 0 }) : undefined;
   const needs = withMigrationHolds(draft.store, entries, deployment.needs);
-  const origin = { ownVolumes, isEdit, envFiles, verdict };
+  const appliesValues = (isEdit && deployment.appliesValues) || undefined;
+  const origin = { ownVolumes, isEdit, appliesValues, envFiles, verdict };
   return { kind: 'deploy', entries: undoable, needs, atomic, warnings, ...origin };
 }
 

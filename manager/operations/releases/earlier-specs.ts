@@ -42,6 +42,8 @@ export function beforeOtherReleases(
     (one) =>
       one.number > base.number &&
       kindOf(one) !== 'undo' &&
+      // Every deployment reads the stored values.
+      !one.appliesValues &&
       (one.isEdit || one.author?.name !== user),
   );
   return base.services.flatMap(({ name }) => {

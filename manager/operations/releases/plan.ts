@@ -56,6 +56,7 @@ export type Plan = Readonly<{
       | 'sourceId'
       | 'ownVolumes'
       | 'isEdit'
+      | 'appliesValues'
       | 'envFiles'
       | 'carries'
       | 'conversions'

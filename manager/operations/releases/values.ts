@@ -14,6 +14,7 @@ import { newId } from '../../../shared/ids.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { variableProblem } from '../../../shared/project/values/names.ts';
+import { usableFeatures } from '../../../shared/version-gates/support.ts';
 import { writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
 import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
@@ -59,7 +60,15 @@ export function readValues(view: ReadView, caller: Caller, stack: string): Stack
     utf8Copy: { data: Buffer.alloc(0), files: utf8FilesOf(view, stack) },
     revision: values ? valuesRevision(view, stack) : 0,
     obstacle: denial ?? '',
+    hasVariableList: hasVariableList(view, values),
   };
+}
+
+/** A stack that uses the feature keeps it, because its services would otherwise lose variables. */
+function hasVariableList(view: ReadView, values: StackValues | undefined): boolean {
+  return (
+    Boolean(values?.listed.length) || usableFeatures(view.all('node')).includes('variable-list')
+  );
 }
 
 /** Applies a change to the current values, so that concurrent changes of other names stay. Call it under the control API's lock. */
@@ -86,7 +95,15 @@ export async function updateValues(
       'already-exists',
       `stack ${stack} has got another value for ${taken.join(', ')} in the meantime`,
     );
-  const after = merged(before, set, unset);
+  // A deployment repeats the values that it has read, which must not change their reach.
+  const names = Object.keys({ ...set.variables, ...set.files }).filter(
+    (name) => !(ifAbsent && Object.hasOwn(before.variables, name)),
+  );
+  const after = merged(
+    before,
+    { ...set, listed: hasVariableList(store, before) ? names : [] },
+    unset,
+  );
   if (sameValue(before, after)) return;
   // The specs of the services still have the removed values, which must stay masked.
   const isUsed = valueNames(after).length + objectsOf(store, 'service', stack).length > 0;
@@ -108,6 +125,7 @@ function merged(before: StackValues, set: StackValues, unset: readonly string[])
     logins: part(before.logins, set.logins),
     generated: generated.filter((name) => Object.hasOwn(variables, name)),
     imported: [...new Set([...before.imported, ...set.imported])],
+    listed: [...new Set([...before.listed.filter((name) => !unset.includes(name)), ...set.listed])],
   };
 }
 

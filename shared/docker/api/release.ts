@@ -126,6 +126,22 @@ export type StackSourceJson = Readonly<{
   Variables: StringMap;
   /** All files other than Compose files. They are stored in the same secret. */
   EnvFiles: StringMap;
+  /** Present if the source depends on stored values, or has `Defaults`. It is stored in the same secret. */
+  Values?: SourceValuesJson;
+}>;
+
+/** What a client needs to resolve the variables of a source again with other stored values. */
+export type SourceValuesJson = Readonly<{
+  /** The stored variables that the source uses. They override its env files. */
+  Stored: StringMap;
+  /** A digest of each variable and file that the stack had stored, by name. */
+  Digests: StringMap;
+  /** An env file with the definitions that the source needs from the env files that it does not include. */
+  Defaults: string;
+  /** The env files besides `.env` that supply all stored variables to a service. */
+  ListFiles: readonly string[];
+  /** The definitions that override a stored variable, because their files were not committed. */
+  Overrides: readonly Readonly<{ File: string; Name: string }>[];
 }>;
 
 export type ReleaseTransferJson = Readonly<{

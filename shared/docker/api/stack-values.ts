@@ -15,6 +15,11 @@ export type StackValuesJson = Readonly<{
   Generated: readonly string[];
   /** The env files whose variables were imported. */
   Imported: readonly string[];
+  /**
+   * The variables and files that version 0.7.0 has stored. Such a variable does not reach services through `env_file`.
+   * Absent while a manager runs 0.7.0, in which case that applies to all of them.
+   */
+  Legacy?: readonly string[];
   /** Why the caller cannot store values. */
   Obstacle?: string;
 }>;

@@ -30,8 +30,11 @@ export type Note = Readonly<{
   refuses?: boolean;
 }>;
 
+/** A note about no file has the line 0. */
 export const noteText = ({ place, path, text }: Note) =>
-  printable(`${placeText(place)}: ${path === '' ? '' : `${path} `}${text}`);
+  printable(
+    `${place.line === 0 ? '' : `${placeText(place)}: `}${path === '' ? '' : `${path} `}${text}`,
+  );
 
 /** Returns the reasons for which a file must not be deployed. */
 export const refusalsIn = (notes: readonly Note[]): string[] =>

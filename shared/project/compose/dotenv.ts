@@ -1,3 +1,4 @@
+import { messageOf, ShoalError } from '../../errors.ts';
 import { expanded, type Variables } from './interpolate.ts';
 import type { Meaning } from './meaning.ts';
 
@@ -74,6 +75,7 @@ export function parseDotenv(
       result = expanded(value, known, (name, why) => {
         if (why !== undefined && meaning !== 'swarm') {
           if (missing !== undefined) return missing;
+          onUnset?.(name, line);
           reason = `variable ${name} is not set${why === '' ? '' : `: ${why}`}`;
           throw new Error(reason);
         }
@@ -114,6 +116,15 @@ export function parseDotenv(
     }
   }
   return Object.fromEntries(found);
+}
+
+/** Calls `read` and adds the path of the file to any error. */
+export function atFile<T>(path: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new ShoalError('invalid-argument', `${path}, ${messageOf(error)}`, { cause: error });
+  }
 }
 
 const LINE_BREAKS: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r' };

@@ -1,6 +1,11 @@
-import { messageOf, ShoalError } from '../../errors.ts';
+import {
+  type Conflict,
+  type Definition,
+  resolveEnvFiles,
+  type StoredReach,
+} from '../values/resolve.ts';
 import type { Note } from './check.ts';
-import { parseDotenv } from './dotenv.ts';
+import { atFile, parseDotenv } from './dotenv.ts';
 import { envLinesOf } from './env-file.ts';
 import type { Variables } from './interpolate.ts';
 import type { Meaning } from './meaning.ts';
@@ -18,6 +23,14 @@ import {
 } from './node.ts';
 import { absolutePath, directoryOf, homeOf } from './paths.ts';
 
+/** What the `env_file` of a service has supplied. All files have absolute paths. */
+export type EnvFileUse = Readonly<{
+  files: readonly string[];
+  /** The variables that the service gets from the files, including the stored ones. */
+  names: readonly string[];
+  conflicts: readonly Conflict[];
+}>;
+
 type Context = Readonly<{
   meaning: Meaning;
   /** The variables of the project. */
@@ -25,6 +38,8 @@ type Context = Readonly<{
   files: Readonly<{ text(path: string): string | undefined }>;
   unset: (name: string, place: Place) => string;
   notes: Note[];
+  stored?: StoredReach | undefined;
+  onEnvFiles: (use: EnvFileUse) => void;
 }>;
 
 type Pairs = readonly (readonly [string, Node])[];
@@ -46,9 +61,32 @@ export function withEnvironment(service: Node, context: Context): Node {
     const inline = isEnvironment ? withValues(given, context) : given;
     const known = { ...(isEnvironment && valuesOf(inline)), ...context.variables };
     const found = new Map<string, Node>();
+    const stored = isEnvironment ? context.stored : undefined;
+    const [paths, definitions]: [string[], Definition[]] = [[], []];
     for (const entry of files === undefined ? [] : isList(files.value) ? files.value : [files]) {
-      const pairs = fileEntries(entry, context, known, valuesOf([...found]));
-      for (const [name, node] of pairs) found.set(name, node);
+      const file = pathOf(entry, context);
+      paths.push(file);
+      for (const [name, node] of fileEntries(
+        entry,
+        { ...context, stored },
+        known,
+        valuesOf([...found]),
+      )) {
+        found.set(name, node);
+        if (node.value !== null) definitions.push({ file, name, value: String(node.value) });
+      }
+    }
+    if (isEnvironment && files !== undefined) {
+      const { values = [], conflicts = [] } = stored
+        ? resolveEnvFiles(paths, definitions, context.variables, stored)
+        : {};
+      for (const [name, value] of values) found.set(name, { value, place: files.place });
+      const inlineNames = new Set(inline.map(([name]) => name));
+      context.onEnvFiles({
+        files: paths,
+        names: [...found.keys()].filter((name) => !inlineNames.has(name)),
+        conflicts: conflicts.filter(({ name }) => !inlineNames.has(name)),
+      });
     }
     // `docker stack deploy` also fills in the empty values that come from a file.
     const fromFiles =
@@ -91,15 +129,20 @@ function withValues(pairs: Pairs, { variables, meaning }: Context): Pairs {
 /** Matches `NAME = value` and `export NAME=value`, which `docker stack deploy` rejects. */
 const COMPOSE_ONLY_LINE = /^[ \t]*(export[ \t]+[\w.-]+[ \t]*|[\w.-]+[ \t]+)=/m;
 
+function pathOf(entry: Node, { variables }: Context): string {
+  const given = isMapping(entry.value) ? childOf(entry, 'path') : entry;
+  return absolutePath(entry.place.directory, entryText(given ?? entry), homeOf(variables));
+}
+
 /** Reads one `env_file` entry. References use `known`, then the file's earlier lines, then `earlier`. */
 function fileEntries(entry: Node, context: Context, known: Variables, earlier: Variables): Pairs {
-  const { files, variables, meaning } = context;
+  const { files, variables, meaning, stored } = context;
   const isLong = isMapping(entry.value);
-  const given = isLong ? childOf(entry, 'path') : entry;
-  const path = absolutePath(entry.place.directory, entryText(given ?? entry), homeOf(variables));
+  const path = pathOf(entry, context);
   const text = files.text(path);
   if (text === undefined) {
     if (String(childOf(entry, 'required')?.value) === 'false') return [];
+    if (stored !== undefined && stored.names.length > 0 && stored.isListFile(path)) return [];
     throw errorAt(entry.place, `${path} does not exist`);
   }
   const place: Place = { file: path, line: 1, directory: directoryOf(path) };
@@ -133,13 +176,4 @@ function rawEntries(text: string, place: Place, { variables, meaning, notes }: C
     }
     return [name, { value, place }];
   });
-}
-
-/** Calls `read` and adds the path of the file to any error. */
-export function atFile<T>(path: string, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new ShoalError('invalid-argument', `${path}, ${messageOf(error)}`, { cause: error });
-  }
 }

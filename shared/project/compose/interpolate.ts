@@ -77,10 +77,13 @@ function nameAt(text: string, at: number): string {
   return NAME.exec(text)?.[0] ?? '';
 }
 
-const valueIn = (variables: Variables, name: string) =>
+export const valueIn = (variables: Variables, name: string) =>
   Object.hasOwn(variables, name) ? variables[name] : undefined;
 
-/** Expands variables in all values, but not in keys. Throws ShoalError `invalid-argument` with the location. */
+/**
+ * Expands variables in all values, but not in keys. Throws ShoalError `invalid-argument` with the location. `unset` is also
+ * called before the error for a required variable.
+ */
 export function interpolated(
   node: Node,
   variables: Variables,
@@ -105,7 +108,8 @@ export function interpolated(
         value,
         variables,
         (name, why) => {
-          if (why === undefined) return unset(name, place);
+          const substitute = unset(name, place);
+          if (why === undefined) return substitute;
           throw new Error(`variable ${name} is not set${why === '' ? '' : `: ${why}`}`);
         },
         meaning === 'compose',

@@ -1,11 +1,12 @@
 import { isRemoteContext } from '../../docker/build-context.ts';
 import { isShoalError, messageOf, ShoalError } from '../../errors.ts';
 import { parseJson } from '../../json/fields.ts';
+import type { StoredReach } from '../values/resolve.ts';
 import { canonicalService } from './canonical.ts';
 import { check, type Note, noteText, once } from './check.ts';
 import { withServiceReferences } from './container-references.ts';
-import { parseDotenv } from './dotenv.ts';
-import { atFile, withEnvironment } from './environment.ts';
+import { atFile, parseDotenv } from './dotenv.ts';
+import { type EnvFileUse, withEnvironment } from './environment.ts';
 import { interpolated, type Variables } from './interpolate.ts';
 import { ALL_COMPOSE, type Meaning, type MeaningOf } from './meaning.ts';
 import { mergedFiles, mergedServices, pairsAsMapping, withIncluded } from './merge-files.ts';
@@ -50,6 +51,8 @@ export type LoadOptions = Readonly<{
   variables: Variables;
   /** The name of the file in which the user sets variables, for messages. The default is `.env`. */
   variablesFile?: string;
+  /** Adds the stack's stored variables to the env files of the services. */
+  stored?: StoredReach;
   profiles: readonly string[];
   files: ComposeFiles;
   /** By default, all services have the Compose meaning. */
@@ -71,6 +74,8 @@ export type Loaded = Readonly<{
   buildSecrets: ReadonlySet<string>;
   /** The profiles of each service that `tree` omits because none of them is active. */
   inactiveProfiles: ReadonlyMap<string, readonly string[]>;
+  /** The env files of each service that has any. */
+  envFileUses: ReadonlyMap<string, EnvFileUse>;
   placeOf(path: string): Place;
   /** Calls a function that reads `tree`, and adds the source file and line to any PlaceError that it throws. */
   reading<T>(read: () => T): T;
@@ -110,10 +115,12 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
     withoutInactive(canonical, inactiveProfiles),
     options.variables.COMPOSE_PROJECT_NAME,
   );
+  const envFileUses = new Map<string, EnvFileUse>();
   const file = withPart(active, 'services', (name, service) => {
     const meaning = meaningOf(name);
     const { variables } = (meaning === 'swarm' && swarm) || options;
-    return withEnvironment(service, { ...options, variables, meaning, notes });
+    const onEnvFiles = (use: EnvFileUse) => envFileUses.set(name, use);
+    return withEnvironment(service, { ...options, variables, meaning, notes, onEnvFiles });
   });
   const { faults, idle } = check(file, meaningOf);
   if (faults.length > 0) {
@@ -163,6 +170,7 @@ export function loadCompose(roots: readonly Node[], given: LoadOptions): Loaded 
     relativeSources,
     buildSecrets: buildSecretsOf(canonical),
     inactiveProfiles,
+    envFileUses,
     placeOf,
     reading,
   };

@@ -1,4 +1,4 @@
-import type { ReleaseJson } from '../../docker/api/release.ts';
+import type { CreatedReleaseJson, ReleaseJson } from '../../docker/api/release.ts';
 import { ShoalError } from '../../errors.ts';
 import { filledVolumes } from '../plan/carries.ts';
 import { byClass, type Finding } from '../plan/findings.ts';
@@ -12,6 +12,7 @@ import {
   checkRelease,
   type PlanFields,
   type ReleaseCheck,
+  type ReleaseRequest,
   submitRelease,
 } from '../steps/release.ts';
 import type { Step } from '../steps/steps.ts';
@@ -39,12 +40,14 @@ export type EditReview = Pick<ReleaseCheck, 'refusals' | 'warnings'> &
     lifted: Lifted;
   }>;
 
-type Choices = Allowed & Pick<PlanFields, 'keepData' | 'findings'>;
+type Choices = Allowed & Pick<PlanFields, 'keepData' | 'findings' | 'appliesValues'>;
 
 type ApplyOptions = Choices &
   Readonly<{
     /** Called before each step. */
     onStep?: (step: Step) => void;
+    /** Records the release. The default is `submitRelease`. */
+    submit?: (request: ReleaseRequest) => Promise<CreatedReleaseJson>;
   }>;
 
 const OVERRIDES = ['allowSharedVolumes', 'allowDowntime', 'allowDestructive'] as const;
@@ -85,9 +88,16 @@ async function checkEdit(
 
 function fieldsOf(
   { ownVolumes }: Submission,
-  { allowDestructive = false, allowDowntime, allowSharedVolumes, keepData, findings }: Choices,
+  {
+    allowDestructive = false,
+    allowDowntime,
+    allowSharedVolumes,
+    keepData,
+    findings,
+    appliesValues,
+  }: Choices,
 ) {
-  const plan = { ownVolumes, allowDestructive, keepData, findings, isEdit: true };
+  const plan = { ownVolumes, allowDestructive, keepData, findings, appliesValues, isEdit: true };
   return { allowDowntime, allowSharedVolumes, plan };
 }
 
@@ -98,7 +108,11 @@ function fieldsOf(
 export async function applyEdit(
   api: ClusterApi,
   edit: Submission,
-  { onStep = () => undefined, ...choices }: ApplyOptions = {},
+  {
+    onStep = () => undefined,
+    submit = (request) => submitRelease(api, edit.stack, request),
+    ...choices
+  }: ApplyOptions = {},
 ): Promise<ReleaseJson | undefined> {
   const { stack, steps, services, needs, source, adoptions } = edit;
   const { refusals } = await checkEdit(api, edit, choices);
@@ -119,5 +133,5 @@ export async function applyEdit(
   if (first !== undefined) onStep(first);
 
   const request = { steps, services, needs, source, ...fieldsOf(edit, choices) };
-  return (await submitRelease(api, stack, { ...request, afterRelease: edit.afterRelease })).Release;
+  return (await submit({ ...request, afterRelease: edit.afterRelease })).Release;
 }

@@ -8,3 +8,10 @@ export const DEFINITION =
 export function definitionsIn(text: string): [name: string, value: string][] {
   return [...text.matchAll(DEFINITION)].map(([, , name = '', value = '']) => [name, value]);
 }
+
+/** Returns the text of an env file without the definitions of some variables. */
+export function withoutDefinitions(text: string, names: readonly string[]): string {
+  return text.replace(DEFINITION, (all, _prefix, name: string) =>
+    names.includes(name) ? '' : all,
+  );
+}

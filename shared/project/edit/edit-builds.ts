@@ -51,7 +51,7 @@ export function buildErrors(before: Project | undefined, after: Project): string
       sameValue(earlier?.get(service)?.at(key).value, settings.at(key).value),
     );
     const path = `services.${service}.build`;
-    const text = `${path}: the dashboard cannot build images: use "shoal deploy", or replace the build with an image`;
+    const text = `${path}: only a deployment can build images: use "shoal deploy", or replace the build with an image`;
     return isKept ? [] : errorAt(after.placeOf(path), text).message;
   });
 }

@@ -46,7 +46,7 @@ import { editedFiles, type Version } from './edit-files.ts';
 import { pendingSpecs, serviceSteps } from './edit-steps.ts';
 import { readSource } from './read-source.ts';
 import type { Source } from './source.ts';
-import { completeSource, withStoredContents } from './stored-values.ts';
+import { completeSource, unchangedValues, withStoredContents } from './stored-values.ts';
 import { sourceUses } from './variable-uses.ts';
 
 /** The hashes that name secrets. The CLI computes the same values with Node's modules. */
@@ -65,6 +65,8 @@ export type PreparedEdit = Readonly<{
   pendingValues?: Generation['pending'];
   /** The findings that do not follow from the services. */
   valueFindings?: readonly Finding[];
+  /** The variables that the files use without a value and without a default. */
+  unsetVariables: readonly string[];
   /** The source to store. */
   source: Source;
   /** The cluster volumes that the files declare as their own. */
@@ -98,11 +100,19 @@ export class EditPreparer {
   readonly #lookups: ImageLookups;
   #converter: StackConverter | undefined;
   #values: StoredValues | undefined;
+  #generated: Generation['values'] = {};
   /** The drawn values by name and format, so that all previews of a draft agree. */
   readonly #drawn = new Map<string, string>();
 
-  /** `base` is the source before the edit. It is undefined for a new stack. */
-  constructor(api: ClusterApi, hashes: Hashes, deployed: Deployed, base: Source | undefined) {
+  /** `base` is the source before the edit. It is undefined for a new stack. `values` replace the stack's stored values. */
+  constructor(
+    api: ClusterApi,
+    hashes: Hashes,
+    deployed: Deployed,
+    base: Source | undefined,
+    values?: StoredValues,
+  ) {
+    this.#values = values;
     this.#api = api;
     this.#lookups = new ImageLookups(api);
     this.#hashes = hashes;
@@ -135,9 +145,9 @@ export class EditPreparer {
     }
   }
 
-  /** Returns the names of the stack's stored variables, once `prepare` has read them. */
+  /** Returns the names of the stack's stored and generated variables, once `prepare` has read them. */
   storedNames(): string[] {
-    return Object.keys(this.#values?.Variables ?? {});
+    return Object.keys({ ...this.#values?.Variables, ...this.#generated });
   }
 
   async #prepare(draft: Source): Promise<EditResult> {
@@ -146,11 +156,13 @@ export class EditPreparer {
     const values = this.#values;
     const { source, generation, notes } = completeSource(
       draft,
+      this.#base,
       values,
       { stack, meaningOf: this.#meaningOf(draft) },
       (format, name) => this.#draw(format, name),
     );
-    const base = this.#base && (await this.#read(this.#base, values));
+    this.#generated = generation.values;
+    const base = this.#base && (await this.#read(this.#base, unchangedValues(this.#base, values)));
     if (base && base.errors.length > 0) {
       const errors = base.errors.map((error) => `the deployed file cannot be read: ${error}`);
       return { errors, missingFiles: [] };
@@ -237,6 +249,7 @@ export class EditPreparer {
         services: edited.stack.services,
         files: files.contents,
       }),
+      unsetVariables: edited.project.unsetVariables ?? [],
       source: withFileKinds(source, read.composeFiles),
       ownVolumes: after.volumes.map(({ Name }) => Name),
       specs: { before: this.#deployed.live, after: services.specs },

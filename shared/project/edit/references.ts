@@ -30,11 +30,28 @@ export function composeReferences(node: Node, key = ''): string[] {
 /** Returns the variables that an env file interpolates, or names without a value. */
 export function envFileReferences(text: string): string[] {
   return [
-    ...definitionsIn(text).flatMap(([, value]) =>
-      value.startsWith("'") ? [] : referencesIn(value.replace(/^".*/s, withoutEscapes)),
-    ),
+    ...definitionsIn(text).flatMap(([, value]) => definitionReferences(value)),
     ...[...text.replace(DEFINITION, '\n').matchAll(BARE_NAME)].flatMap(([, name]) => name ?? []),
   ];
+}
+
+/** Returns the variables that a value of an env file interpolates. `value` is as it is written, with its quotes. */
+export function definitionReferences(value: string): string[] {
+  return value.startsWith("'") ? [] : referencesIn(value.replace(/^".*/s, withoutEscapes));
+}
+
+/** Returns `names` and the variables from which the definitions of env files derive them, directly or not. */
+export function withDependencies(
+  names: Iterable<string>,
+  definitions: readonly (readonly [name: string, value: string])[],
+): Set<string> {
+  const byName = Map.groupBy(definitions, ([name]) => name);
+  const all = new Set(names);
+  // The iterator of a set also visits the items that the loop adds.
+  for (const name of all)
+    for (const [, value] of byName.get(name) ?? [])
+      for (const other of definitionReferences(value)) all.add(other);
+  return all;
 }
 
 const withoutEscapes = (value: string) => value.replace(/\\[\\$]/g, ' ');

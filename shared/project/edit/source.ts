@@ -1,10 +1,9 @@
 // Loads a project from the files that a release stores or a user has pasted. It reads nothing else.
 
-import type { StackSourceJson } from '../../docker/api/release.ts';
+import type { SourceValuesJson, StackSourceJson } from '../../docker/api/release.ts';
 import { isShoalError, ShoalError } from '../../errors.ts';
+import { sameValue } from '../../model/equal.ts';
 import type { Note } from '../compose/check.ts';
-import { parseDotenv } from '../compose/dotenv.ts';
-import { atFile } from '../compose/environment.ts';
 import type { Variables } from '../compose/interpolate.ts';
 import { parseYaml, parseYamlDocuments } from '../compose/io/yaml.ts';
 import { loadCompose } from '../compose/load.ts';
@@ -26,6 +25,8 @@ import { activeProfiles } from '../compose/profiles.ts';
 import { SINGLE_NODE_KEY } from '../compose/single-node.ts';
 import { REPLICATE_KEY } from '../compose/x-replicate.ts';
 import type { Project } from '../resolve/client.ts';
+import { storedNameOf, VARIABLES_FILE } from '../values/names.ts';
+import { type Overrides, resolveVariables, type StoredReach } from '../values/resolve.ts';
 import { composeReferences, contentSources, envFileReferences } from './references.ts';
 
 export type Source = StackSourceJson;
@@ -40,9 +41,27 @@ export type LoadContext = Readonly<{
 }>;
 
 export const ROOT_FILE = 'compose.yaml';
-export const VARIABLES_FILE = '.env';
 /** The directory of a project that exists only in the dashboard. No node has it, so `./data` becomes a volume. */
 const PASTED_DIRECTORY = '/shoal-dashboard/project';
+
+const NO_SOURCE_VALUES: SourceValuesJson = {
+  Stored: {},
+  Digests: {},
+  Defaults: '',
+  ListFiles: [],
+  Overrides: [],
+};
+
+export function valuesOfSource({ Values }: Pick<Source, 'Values'>): SourceValuesJson {
+  return Values ?? NO_SOURCE_VALUES;
+}
+
+/** Returns the source with a change of its `Values`, which it omits if they are empty. */
+export function withSourceValues(source: Source, change: Partial<SourceValuesJson>): Source {
+  const { Values: _, ...rest } = source;
+  const Values = { ...valuesOfSource(source), ...change };
+  return sameValue(Values, NO_SOURCE_VALUES) ? rest : { ...rest, Values };
+}
 
 /** Returns the source of a project that consists of one Compose file. */
 export function sourceWith(text: string, isGenerated = false): Source {
@@ -75,10 +94,34 @@ export function textOf({ Files, EnvFiles }: Source, name: string): string | unde
  * `invalid-argument` if the variables file is invalid.
  */
 export function variablesOf(source: Source, missing?: string): Variables {
-  const { VariablesFile, Variables } = source;
-  const text = textOf(source, VariablesFile) ?? '';
-  const known = { PWD: source.Directory, ...Variables };
-  return { ...atFile(VariablesFile, () => parseDotenv(text, known, { missing })), ...Variables };
+  const { Directory, VariablesFile, Variables } = source;
+  const { Stored, Defaults } = valuesOfSource(source);
+  const files = [
+    { file: '', text: Defaults },
+    { file: VariablesFile, text: textOf(source, VariablesFile) ?? '' },
+  ];
+  const shell = { PWD: Directory, ...Variables };
+  const sources = { shell, files, stored: Stored, overrides: overridesOf(source) };
+  const { PWD: _, ...variables } = resolveVariables(sources, { missing });
+  return { ...variables, ...Variables };
+}
+
+function overridesOf(source: Source): Overrides {
+  const { Overrides: all } = valuesOfSource(source);
+  return ({ file, name }) =>
+    all.some(({ File, Name }) => Name === name && File === fileNameOf(source.Directory, file));
+}
+
+function reachOf(source: Source): StoredReach {
+  const { Directory, VariablesFile } = source;
+  const { Stored, ListFiles } = valuesOfSource(source);
+  const overrides = overridesOf(source);
+  return {
+    names: Object.keys(Stored),
+    isListFile: (path) => [VARIABLES_FILE, ...ListFiles].includes(storedNameOf(Directory, path)),
+    // The project's variables already have the values of its own env file.
+    overrides: (one) => fileNameOf(Directory, one.file) !== VariablesFile && overrides(one),
+  };
 }
 
 /** Loads a project as the CLI does from a directory with the same files. Throws ShoalError `invalid-argument`. */
@@ -104,6 +147,7 @@ export function loadSource(source: Source, context: LoadContext): Project {
   const loaded = loadCompose(roots, {
     variables,
     meaningOf,
+    stored: reachOf(source),
     profiles: activeProfiles(Profiles, variables),
     files: {
       parse: (path, directory) => prepared(parseYaml(composeText(path), path, directory)),
@@ -115,7 +159,8 @@ export function loadSource(source: Source, context: LoadContext): Project {
       return '';
     },
   });
-  return { ...loaded, notes: [...unset.values(), ...loaded.notes], variables };
+  const notes = [...unset.values(), ...loaded.notes];
+  return { ...loaded, notes, variables, unsetVariables: [...unset.keys()] };
 }
 
 export function missingFile(directory: string, path: string): never {
@@ -146,12 +191,13 @@ export function parsedFiles(files: Source['Files']): Node[] {
 }
 
 /** Returns the variables that a source refers to. */
-export function referencesOf({ Files, EnvFiles }: Pick<Source, 'Files' | 'EnvFiles'>): References {
+export function referencesOf(source: Pick<Source, 'Files' | 'EnvFiles' | 'Values'>): References {
+  const { Files, EnvFiles } = source;
   const files = parsedFiles(Files);
   return {
     interpolated: new Set([
       ...files.flatMap((file) => composeReferences(file)),
-      ...Object.values(EnvFiles).flatMap(envFileReferences),
+      ...[...Object.values(EnvFiles), valuesOfSource(source).Defaults].flatMap(envFileReferences),
     ]),
     contents: new Set(files.flatMap((file) => contentSources(file, 'environment'))),
     contentFiles: files.flatMap((file) => contentSources(file, 'file')),

@@ -1,12 +1,11 @@
 // Reads and changes the variables of a source, for the editor's form.
 
 import { isShoalError } from '../../errors.ts';
-import { dotenvLine, parseDotenv } from '../compose/dotenv.ts';
-import { atFile } from '../compose/environment.ts';
+import { atFile, dotenvLine, parseDotenv } from '../compose/dotenv.ts';
 import type { Variables } from '../compose/interpolate.ts';
 import { DEFINITION, definitionsIn } from './definitions.ts';
 import { envFileReferences } from './references.ts';
-import { referencesOf, type Source, textOf, variablesOf } from './source.ts';
+import { referencesOf, type Source, textOf, valuesOfSource, variablesOf } from './source.ts';
 
 export type VariableRow = Readonly<{
   name: string;
@@ -63,9 +62,10 @@ export function storedVariables(source: Source): StoredVariable[] {
     Object.entries(values)
       .flatMap(([name, value]) => (value === undefined ? [] : { name, value }))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
+  const inFile = new Map(definitionsIn(textOf(source, VariablesFile) ?? ''));
   const ofProject = sorted(project).map((one) => ({
     ...one,
-    ...(!Object.hasOwn(Variables, one.name) && { file: VariablesFile }),
+    ...(!Object.hasOwn(Variables, one.name) && inFile.has(one.name) && { file: VariablesFile }),
     isOfProject: true,
   }));
   const ofServices = envFilesOf(source, referencesOf(source).contentFiles)
@@ -81,10 +81,11 @@ export function storedVariables(source: Source): StoredVariable[] {
 
 const baseName = (path: string) => path.split(/[/\\]/).at(-1);
 
-/** Returns the source with a variable set or unset. Unless the variable overrides the variables file, that file changes. */
+/** Returns the source with a variable set or unset. Unless the variable is stored or overrides the variables file, that file changes. */
 export function withVariable(source: Source, name: string, value: string | undefined): Source {
   const { VariablesFile, Variables, EnvFiles } = source;
-  if (VariablesFile === '' || Object.hasOwn(Variables, name)) {
+  const { Stored } = valuesOfSource(source);
+  if (VariablesFile === '' || Object.hasOwn({ ...Variables, ...Stored }, name)) {
     const { [name]: _, ...others } = Variables;
     return { ...source, Variables: value === undefined ? others : { ...Variables, [name]: value } };
   }

@@ -59,6 +59,8 @@ export type PlanFields = Readonly<{
   envFiles?: readonly string[] | undefined;
   /** Whether the release edits the stored files. */
   isEdit?: boolean | undefined;
+  /** Whether the edit only applies the stored values, so that the stack keeps its commit. */
+  appliesValues?: boolean | undefined;
 }>;
 
 /** The managers' report on a release that is not recorded yet. */
@@ -173,6 +175,7 @@ async function bodyOf(
       OwnVolumes: options.plan.ownVolumes,
       EnvFiles: options.plan.envFiles,
       Edit: options.plan.isEdit,
+      ...(options.plan.appliesValues && { AppliesValues: true }),
     }),
   };
 }

@@ -1,7 +1,6 @@
 import { isShoalError } from '../../errors.ts';
 import { decodeText } from '../../text/decode.ts';
-import { parseDotenv } from '../compose/dotenv.ts';
-import { atFile } from '../compose/environment.ts';
+import { atFile, parseDotenv } from '../compose/dotenv.ts';
 import type { Variables } from '../compose/interpolate.ts';
 
 /** Returns the variables that a stored file assigns. A file that is not an env file, such as a certificate, has none. */

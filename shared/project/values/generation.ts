@@ -56,6 +56,11 @@ export function planGeneration(
   return { values, drawn, pending, adopted, overridden };
 }
 
+/** Returns the values that a stack has once `storePending` has succeeded. */
+export function withPending(stored: StoredValues, { pending }: Generation): StoredValues {
+  return { ...stored, Variables: { ...stored.Variables, ...pending } };
+}
+
 /** Stores the pending values. Returns false, and stores nothing, if another deployment has stored different ones. */
 export async function storePending(
   api: Pick<ClusterApi, 'post'>,

@@ -7,6 +7,12 @@ export const SELECTING_VARIABLES: readonly string[] = [
   'COMPOSE_DISABLE_ENV_FILE',
 ];
 
+/** The env file that supplies the variables of a project without an environment. */
+export const VARIABLES_FILE = '.env';
+
+/** Stands for any stored variable in a list of missing values. One is enough to replace a missing `.env`. */
+export const ANY_VARIABLE = '*';
+
 /** Returns why a variable cannot be stored. An invalid name is not quoted, because it is often a misplaced value. */
 export function variableProblem(name: string, value = ''): string | undefined {
   if (!/^[a-z_][\w.-]{0,254}$/i.test(name) || name === '__proto__')

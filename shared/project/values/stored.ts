@@ -1,6 +1,8 @@
+import type { StringMap } from '../../docker/api/common.ts';
 import type { StackValuesChangeJson, StackValuesJson } from '../../docker/api/stack-values.ts';
 import { guessedText } from '../../migrations/format-2/guessed-text.ts';
 import { decodeText } from '../../text/decode.ts';
+import { shortHash } from '../../text/short-hash.ts';
 import type { ClusterReader } from '../resolve/client.ts';
 import type { ClusterApi } from '../steps/apply.ts';
 import { stackPath } from '../steps/release.ts';
@@ -30,6 +32,34 @@ export async function changeValues(
   change: StackValuesChangeJson,
 ): Promise<void> {
   await api.post(pathOf(stack), change);
+}
+
+/**
+ * Reports whether version 0.7.0 has stored a variable or a file. Such a value keeps its earlier precedence and reach, because
+ * a database can depend on the value that it has got until now.
+ */
+export function isLegacy({ Legacy }: StoredValues, name: string): boolean {
+  return Legacy?.includes(name) ?? true;
+}
+
+/** Returns the stored variables that reach the env files of services. */
+export function listedVariables(stored: StoredValues): StringMap {
+  return Object.fromEntries(
+    Object.entries(stored.Variables).filter(([name]) => !isLegacy(stored, name)),
+  );
+}
+
+/** Returns a digest of each variable and file. A release records the digests, which show later what has changed. */
+export function digestsOf(stored: StoredValues): StringMap {
+  const entries = Object.entries({ ...stored.Files, ...stored.Variables });
+  return Object.fromEntries(
+    entries.map(([name, value]) => [name, digestOf(value, isLegacy(stored, name))]),
+  );
+}
+
+/** Storing a legacy value again changes its reach, and so its digest. */
+export function digestOf(value: string, isLegacyValue: boolean): string {
+  return shortHash(`${isLegacyValue} ${value}`);
 }
 
 /** Returns the stored content for a path of the project in `directory`. */

@@ -48,7 +48,7 @@ test.after.always(() => host?.close());
 
 test('env lists the stored variables, and shows their values only on request', async (t) => {
   const { stdout } = await shoal('env');
-  t.regex(stdout, /^NAME .*\nPASSWORD .*\nTAG .*\nTOKEN +api\.env +env_file\n$/);
+  t.regex(stdout, /^NAME .*\nPASSWORD .*\nTAG .*\nTOKEN +api\.env +web +applied\n$/);
   t.notRegex(stdout, /word|t0ken/);
   t.regex((await shoal('env --values --stored api.env')).stdout, /^NAME .*\nTOKEN .* t0ken\n$/);
 });

@@ -111,7 +111,7 @@ secrets: {key: {file: tls.key}}`;
   const fresh = clone({ 'compose.yaml': compose });
   t.is(await shoal(fresh, 'stack diff --resolve-image never'), 'No changes.\n');
   await shoal(fresh, 'env set LEVEL=warn');
-  t.regex(await shoal(fresh, 'env'), /LEVEL +\.env|LEVEL +last deployment/);
+  t.regex(await shoal(fresh, 'env'), /LEVEL +stored +web +pending/);
   t.notRegex(await shoal(fresh, DEPLOY), /Warning|FAILED|t0ken/);
   t.deepEqual(
     [containerOf('site_web')?.env, secretOf('site_web')],
@@ -125,11 +125,11 @@ secrets: {key: {file: tls.key}}`;
     '.env': 'LEVEL=example\n',
     'api.env': 'TOKEN=example\n',
   });
-  const environmentOf = async (prefersStored: boolean) => {
+  const environmentOf = async (isCheckout: boolean) => {
     const project = await projectWithValues(engine, {
       flags: flags(placeholders),
       rest: [],
-      prefersStored,
+      isCheckout,
     });
     return project.source.load().tree.services;
   };
@@ -140,14 +140,12 @@ secrets: {key: {file: tls.key}}`;
   const { source: preferring } = await projectWithValues(engine, {
     flags: flags(placeholders),
     rest: [],
-    prefersStored: true,
+    isCheckout: true,
   });
   t.deepEqual(
     preferring.load().notes.map(({ text }) => /"(.*)"/.exec(text)?.[1]),
     ['shoal env unset --stack site LEVEL', 'shoal env unset --stack site api.env'],
   );
-  t.regex(await shoal(fresh, 'env set TOKEN=new'), /api\.env has another value for TOKEN/);
-  t.notRegex(await shoal(fresh, 'env set TOKEN=t0ken'), /api\.env/);
 
   // The editor creates the same stack from the pasted file.
   await shoal('', 'stack rm site');
@@ -253,7 +251,7 @@ test.serial('a committed value is adopted only while the cluster has no value', 
   const generationWith = async (text: string) => {
     const directory = clone({ 'compose.yaml': database('pushed'), '.env': text });
     const flags = { 'compose-file': [join(directory, 'compose.yaml')] };
-    const { source } = await projectWithValues(engine, { flags, rest: [], prefersStored: true });
+    const { source } = await projectWithValues(engine, { flags, rest: [], isCheckout: true });
     return source.generation;
   };
   t.deepEqual((await generationWith('DB_PASSWORD=changeme')).adopted, ['DB_PASSWORD']);

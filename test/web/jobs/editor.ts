@@ -58,7 +58,6 @@ export const EDITOR_JOBS: readonly Job[] = [
       await editor.getByLabel('Compose file').fill(FILE.replace('app:1', 'app:$TAG'));
       await editor.getByPlaceholder('stored in the cluster').waitFor();
       await editor.getByLabel('Compose file').fill(FILE);
-      await editor.getByText('compose.yaml:4: .env does not exist').waitFor();
       await editor.getByText('compose.yaml:6: variable GREETING is not set').waitFor();
       await editor.getByRole('button', { name: 'Add .env' }).click();
       await editor.getByRole('textbox', { name: '.env' }).fill('GREETING=hello\n');
@@ -66,7 +65,7 @@ export const EDITOR_JOBS: readonly Job[] = [
       await editor.getByRole('button', { name: 'Deploy' }).click();
       await opened(page, 'Stack wiki').getByText('release 1 (deployed)').waitFor();
       const { env, mounts } = host.store.byName('service', 'wiki_app')?.spec?.task?.container ?? {};
-      t.deepEqual([env, mounts?.length], [['GREETING=hello'], 1]);
+      t.deepEqual([env, mounts?.length], [['GREETING=hello', 'TAG=1'], 1]);
       t.deepEqual((await readDeployed(engine, 'wiki')).stored?.Files, { 'compose.yaml': FILE });
       await changeValues(engine, 'wiki', { Unset: ['TAG'] });
       await removeStack(engine, 'wiki');

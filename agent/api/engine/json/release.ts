@@ -18,10 +18,12 @@ import {
   type VolumeConversion,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type {
+  FileVariable,
   PlanFacts,
   ReleaseStatus,
   ServiceChange,
   ServicePath,
+  SourceValues,
   StackSource,
 } from '../../../../shared/gen/shoal/v1/releases.ts';
 import {
@@ -80,6 +82,17 @@ const skippedInput = via(
   (one) => one,
 );
 
+const sourceValues = exact<SourceValues>({
+  stored: ['Stored', textMap],
+  digests: ['Digests', textMap],
+  defaults: ['Defaults', text],
+  listFiles: ['ListFiles', texts],
+  overrides: [
+    'Overrides',
+    list(exact<FileVariable>({ file: ['File', text], name: ['Name', text] })),
+  ],
+});
+
 type SourceBody = Omit<ReleaseSource, 'secretId'> & Omit<StackSource, 'files'>;
 
 const sourceBody = exact<SourceBody>({
@@ -91,16 +104,18 @@ const sourceBody = exact<SourceBody>({
   generated: ['Generated', flag],
   variables: ['Variables', textMap],
   envFiles: ['EnvFiles', textMap],
+  values: ['Values', maybe(sourceValues)],
 });
 
-export function stackSourceOf({ variables, envFiles, ...files }: SourceBody): StackSource {
-  return { files: { ...files, secretId: '' }, variables, envFiles };
+export function stackSourceOf({ variables, envFiles, values, ...files }: SourceBody): StackSource {
+  return { files: { ...files, secretId: '' }, variables, envFiles, values };
 }
 
 function sourceJson({
   files = ReleaseSource.create(),
   variables,
   envFiles,
+  values,
 }: StackSource): StackSourceJson {
   return {
     Directory: files.directory,
@@ -111,6 +126,15 @@ function sourceJson({
     Generated: files.generated,
     Variables: variables,
     EnvFiles: envFiles,
+    ...(values && {
+      Values: {
+        Stored: values.stored,
+        Digests: values.digests,
+        Defaults: values.defaults,
+        ListFiles: values.listFiles,
+        Overrides: values.overrides.map(({ file, name }) => ({ File: file, Name: name })),
+      },
+    }),
   };
 }
 
@@ -135,6 +159,7 @@ export const deploymentBody = exact<
     conversions: VolumeConversion[];
     skipped: InputResult[];
     isEdit: boolean;
+    appliesValues: boolean | undefined;
     envFiles: EnvFileNames | undefined;
     expiresInMs: number | undefined;
     expiresVolumes: boolean | undefined;
@@ -154,6 +179,7 @@ export const deploymentBody = exact<
   conversions: ['Conversions', list(conversion)],
   skipped: ['Skipped', list(skippedInput)],
   isEdit: ['Edit', flag],
+  appliesValues: ['AppliesValues', maybe(flag)],
   envFiles: [
     'EnvFiles',
     maybe(

@@ -5,17 +5,17 @@ import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 
-const changeBody = exact<Omit<StackValues, 'outsideData' | 'former'> & { unset: string[]; ifAbsent: boolean }>(
-  {
-    variables: ['Variables', textMap],
-    files: ['Files', mapOf(base64)],
-    logins: ['Logins', textMap],
-    generated: ['Generated', texts],
-    imported: ['Imported', texts],
-    unset: ['Unset', texts],
-    ifAbsent: ['IfAbsent', flag],
-  },
-);
+const changeBody = exact<
+  Omit<StackValues, 'outsideData' | 'former' | 'listed'> & { unset: string[]; ifAbsent: boolean }
+>({
+  variables: ['Variables', textMap],
+  files: ['Files', mapOf(base64)],
+  logins: ['Logins', textMap],
+  generated: ['Generated', texts],
+  imported: ['Imported', texts],
+  unset: ['Unset', texts],
+  ifAbsent: ['IfAbsent', flag],
+});
 
 /** Routes for the stored values of a stack. Docker has no equivalent. */
 export function stackValueRoutes({ access }: Pick<EngineDeps, 'access'>): Route[] {
@@ -46,7 +46,9 @@ function valuesJson({
   utf8Copy,
   revision,
   obstacle,
+  hasVariableList,
 }: StackValuesResponse): StackValuesJson {
+  const names = Object.keys({ ...values.variables, ...values.files });
   return {
     Revision: revision,
     Variables: values.variables,
@@ -55,6 +57,7 @@ function valuesJson({
     Logins: values.logins,
     Generated: values.generated,
     Imported: values.imported,
+    ...(hasVariableList && { Legacy: names.filter((name) => !values.listed.includes(name)) }),
     ...(obstacle !== '' && { Obstacle: obstacle }),
   };
 }

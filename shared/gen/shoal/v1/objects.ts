@@ -2547,6 +2547,10 @@ export interface Release {
   ownVolumes: string[];
   /** True for a deployment that edits the stored files, as the dashboard does. The users' own files lack such an edit. */
   isEdit: boolean;
+  /** True for an edit that only applies the stored values. The stack keeps its commit, and still follows its branch. */
+  appliesValues?:
+    | boolean
+    | undefined;
   /** The env files that have supplied the variables. An edit and a rollback inherit them. Absent if they are unknown. */
   envFiles:
     | EnvFileNames
@@ -2671,6 +2675,8 @@ export interface GitCommit {
   retries: number;
   /** The revision of the stack's stored values that the attempt has had. */
   valuesRevision: number;
+  /** The variables and files for whose lack the commit has failed or waits. `*` stands for any variable. */
+  missingValues: string[];
   questions: GitQuestion[];
   /** The lines of the plan that has the questions. */
   plan: string[];
@@ -22308,6 +22314,7 @@ function createBaseRelease(): Release {
     carries: [],
     ownVolumes: [],
     isEdit: false,
+    appliesValues: undefined,
     envFiles: undefined,
     isReviewed: undefined,
     omission: undefined,
@@ -22394,6 +22401,9 @@ export const Release: MessageFns<Release> = {
     }
     if (message.isEdit !== false) {
       writer.uint32(184).bool(message.isEdit);
+    }
+    if (message.appliesValues !== undefined) {
+      writer.uint32(560).bool(message.appliesValues);
     }
     if (message.envFiles !== undefined) {
       EnvFileNames.encode(message.envFiles, writer.uint32(194).fork()).join();
@@ -22633,6 +22643,14 @@ export const Release: MessageFns<Release> = {
             message.isEdit = reader.bool();
             continue;
           }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.appliesValues = reader.bool();
+            continue;
+          }
           case 24: {
             if (tag !== 194) {
               break;
@@ -22756,6 +22774,7 @@ export const Release: MessageFns<Release> = {
     message.carries = object.carries?.map((e) => DataCarry.fromPartial(e)) || [];
     message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
     message.isEdit = object.isEdit ?? false;
+    message.appliesValues = object.appliesValues ?? undefined;
     message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
@@ -23429,6 +23448,7 @@ function createBaseGitCommit(): GitCommit {
     release: 0,
     retries: 0,
     valuesRevision: 0,
+    missingValues: [],
     questions: [],
     plan: [],
     approval: undefined,
@@ -23465,6 +23485,9 @@ export const GitCommit: MessageFns<GitCommit> = {
     }
     if (message.valuesRevision !== 0) {
       writer.uint32(72).int64(message.valuesRevision);
+    }
+    for (const v of message.missingValues) {
+      writer.uint32(562).string(v!);
     }
     for (const v of message.questions) {
       GitQuestion.encode(v!, writer.uint32(82).fork()).join();
@@ -23569,6 +23592,14 @@ export const GitCommit: MessageFns<GitCommit> = {
             message.valuesRevision = longToNumber(reader.int64());
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.missingValues.push(reader.string());
+            continue;
+          }
           case 10: {
             if (tag !== 82) {
               break;
@@ -23638,6 +23669,7 @@ export const GitCommit: MessageFns<GitCommit> = {
     message.release = object.release ?? 0;
     message.retries = object.retries ?? 0;
     message.valuesRevision = object.valuesRevision ?? 0;
+    message.missingValues = object.missingValues?.map((e) => e) || [];
     message.questions = object.questions?.map((e) => GitQuestion.fromPartial(e)) || [];
     message.plan = object.plan?.map((e) => e) || [];
     message.approval = (object.approval !== undefined && object.approval !== null)

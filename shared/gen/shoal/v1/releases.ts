@@ -46,6 +46,8 @@ export interface StackSource {
   variables: { [key: string]: string };
   /** The text of each env file by its name. */
   envFiles: { [key: string]: string };
+  /** Absent if the source does not depend on stored values, or if a client of 0.7.0 has recorded it. */
+  values: SourceValues | undefined;
 }
 
 export interface StackSource_VariablesEntry {
@@ -56,6 +58,30 @@ export interface StackSource_VariablesEntry {
 export interface StackSource_EnvFilesEntry {
   key: string;
   value: string;
+}
+
+/** What a client needs to resolve the variables of a source again with other stored values. `SourceValuesJson` describes the fields. */
+export interface SourceValues {
+  stored: { [key: string]: string };
+  digests: { [key: string]: string };
+  defaults: string;
+  listFiles: string[];
+  overrides: FileVariable[];
+}
+
+export interface SourceValues_StoredEntry {
+  key: string;
+  value: string;
+}
+
+export interface SourceValues_DigestsEntry {
+  key: string;
+  value: string;
+}
+
+export interface FileVariable {
+  file: string;
+  name: string;
 }
 
 export interface Deployment {
@@ -84,6 +110,7 @@ export interface Deployment {
   /** As in `Release`. */
   ownVolumes: string[];
   isEdit: boolean;
+  appliesValues?: boolean | undefined;
   envFiles:
     | EnvFileNames
     | undefined;
@@ -323,6 +350,11 @@ export interface StackValues {
   imported: string[];
   /** Names an external volume or a host path that the stack had when it was removed. No deletion of the stack covers that data. */
   outsideData: string;
+  /**
+   * The variables and files that were stored while all managers supported the feature `variable-list`. The others keep the
+   * precedence and the reach that they had in 0.7.0.
+   */
+  listed: string[];
   /** The replaced and removed values, oldest first. Requests cannot set them, and responses omit them. */
   former: FormerValue[];
 }
@@ -357,7 +389,7 @@ export interface GetStackValuesRequest {
 
 export interface UpdateStackValuesRequest {
   stack: string;
-  /** Added to the stored values. `outside_data` is ignored. */
+  /** Added to the stored values. `outside_data` and `listed` are ignored. */
   set:
     | StackValues
     | undefined;
@@ -374,7 +406,11 @@ export interface StackValuesResponse {
   /** Why the caller cannot store values, or empty. */
   obstacle: string;
   /** Absent only if the leader runs 0.7.0. */
-  utf8Copy?: Utf8Copy | undefined;
+  utf8Copy?:
+    | Utf8Copy
+    | undefined;
+  /** Whether all managers support the feature `variable-list`. */
+  hasVariableList?: boolean | undefined;
 }
 
 export interface ListStackDataRequest {
@@ -618,7 +654,7 @@ export const CreateReleaseRequest: MessageFns<CreateReleaseRequest> = {
 };
 
 function createBaseStackSource(): StackSource {
-  return { files: undefined, variables: {}, envFiles: {} };
+  return { files: undefined, variables: {}, envFiles: {}, values: undefined };
 }
 
 export const StackSource: MessageFns<StackSource> = {
@@ -632,6 +668,9 @@ export const StackSource: MessageFns<StackSource> = {
     globalThis.Object.entries(message.envFiles).forEach(([key, value]: [string, string]) => {
       StackSource_EnvFilesEntry.encode({ key: key as any, value }, writer.uint32(26).fork()).join();
     });
+    if (message.values !== undefined) {
+      SourceValues.encode(message.values, writer.uint32(34).fork()).join();
+    }
     return writer;
   },
 
@@ -678,6 +717,14 @@ export const StackSource: MessageFns<StackSource> = {
             }
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.values = SourceValues.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -716,6 +763,9 @@ export const StackSource: MessageFns<StackSource> = {
       },
       {},
     );
+    message.values = (object.values !== undefined && object.values !== null)
+      ? SourceValues.fromPartial(object.values)
+      : undefined;
     return message;
   },
 };
@@ -854,6 +904,332 @@ export const StackSource_EnvFilesEntry: MessageFns<StackSource_EnvFilesEntry> = 
   },
 };
 
+function createBaseSourceValues(): SourceValues {
+  return { stored: {}, digests: {}, defaults: "", listFiles: [], overrides: [] };
+}
+
+export const SourceValues: MessageFns<SourceValues> = {
+  encode(message: SourceValues, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    globalThis.Object.entries(message.stored).forEach(([key, value]: [string, string]) => {
+      SourceValues_StoredEntry.encode({ key: key as any, value }, writer.uint32(10).fork()).join();
+    });
+    globalThis.Object.entries(message.digests).forEach(([key, value]: [string, string]) => {
+      SourceValues_DigestsEntry.encode({ key: key as any, value }, writer.uint32(18).fork()).join();
+    });
+    if (message.defaults !== "") {
+      writer.uint32(26).string(message.defaults);
+    }
+    for (const v of message.listFiles) {
+      writer.uint32(34).string(v!);
+    }
+    for (const v of message.overrides) {
+      FileVariable.encode(v!, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceValues {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceValues();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            const entry1 = SourceValues_StoredEntry.decode(reader, reader.uint32());
+            if (entry1.value !== undefined) {
+              message.stored[entry1.key] = entry1.value;
+            }
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            const entry2 = SourceValues_DigestsEntry.decode(reader, reader.uint32());
+            if (entry2.value !== undefined) {
+              message.digests[entry2.key] = entry2.value;
+            }
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.defaults = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.listFiles.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.overrides.push(FileVariable.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SourceValues>): SourceValues {
+    return SourceValues.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SourceValues>): SourceValues {
+    const message = createBaseSourceValues();
+    message.stored = (globalThis.Object.entries(object.stored ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.digests = (globalThis.Object.entries(object.digests ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
+    message.defaults = object.defaults ?? "";
+    message.listFiles = object.listFiles?.map((e) => e) || [];
+    message.overrides = object.overrides?.map((e) => FileVariable.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseSourceValues_StoredEntry(): SourceValues_StoredEntry {
+  return { key: "", value: "" };
+}
+
+export const SourceValues_StoredEntry: MessageFns<SourceValues_StoredEntry> = {
+  encode(message: SourceValues_StoredEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceValues_StoredEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceValues_StoredEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SourceValues_StoredEntry>): SourceValues_StoredEntry {
+    return SourceValues_StoredEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SourceValues_StoredEntry>): SourceValues_StoredEntry {
+    const message = createBaseSourceValues_StoredEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseSourceValues_DigestsEntry(): SourceValues_DigestsEntry {
+  return { key: "", value: "" };
+}
+
+export const SourceValues_DigestsEntry: MessageFns<SourceValues_DigestsEntry> = {
+  encode(message: SourceValues_DigestsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceValues_DigestsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceValues_DigestsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SourceValues_DigestsEntry>): SourceValues_DigestsEntry {
+    return SourceValues_DigestsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SourceValues_DigestsEntry>): SourceValues_DigestsEntry {
+    const message = createBaseSourceValues_DigestsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseFileVariable(): FileVariable {
+  return { file: "", name: "" };
+}
+
+export const FileVariable: MessageFns<FileVariable> = {
+  encode(message: FileVariable, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.file !== "") {
+      writer.uint32(10).string(message.file);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FileVariable {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFileVariable();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.file = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<FileVariable>): FileVariable {
+    return FileVariable.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<FileVariable>): FileVariable {
+    const message = createBaseFileVariable();
+    message.file = object.file ?? "";
+    message.name = object.name ?? "";
+    return message;
+  },
+};
+
 function createBaseDeployment(): Deployment {
   return {
     changes: [],
@@ -865,6 +1241,7 @@ function createBaseDeployment(): Deployment {
     allowSharedVolumes: false,
     ownVolumes: [],
     isEdit: false,
+    appliesValues: undefined,
     envFiles: undefined,
     anonymousVolumes: [],
     conversions: [],
@@ -902,6 +1279,9 @@ export const Deployment: MessageFns<Deployment> = {
     }
     if (message.isEdit !== false) {
       writer.uint32(64).bool(message.isEdit);
+    }
+    if (message.appliesValues !== undefined) {
+      writer.uint32(560).bool(message.appliesValues);
     }
     if (message.envFiles !== undefined) {
       EnvFileNames.encode(message.envFiles, writer.uint32(74).fork()).join();
@@ -1009,6 +1389,14 @@ export const Deployment: MessageFns<Deployment> = {
             message.isEdit = reader.bool();
             continue;
           }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.appliesValues = reader.bool();
+            continue;
+          }
           case 9: {
             if (tag !== 74) {
               break;
@@ -1083,6 +1471,7 @@ export const Deployment: MessageFns<Deployment> = {
     message.allowSharedVolumes = object.allowSharedVolumes ?? false;
     message.ownVolumes = object.ownVolumes?.map((e) => e) || [];
     message.isEdit = object.isEdit ?? false;
+    message.appliesValues = object.appliesValues ?? undefined;
     message.envFiles = (object.envFiles !== undefined && object.envFiles !== null)
       ? EnvFileNames.fromPartial(object.envFiles)
       : undefined;
@@ -3074,7 +3463,7 @@ export const RemoveReleasesResponse: MessageFns<RemoveReleasesResponse> = {
 };
 
 function createBaseStackValues(): StackValues {
-  return { variables: {}, files: {}, logins: {}, generated: [], imported: [], outsideData: "", former: [] };
+  return { variables: {}, files: {}, logins: {}, generated: [], imported: [], outsideData: "", listed: [], former: [] };
 }
 
 export const StackValues: MessageFns<StackValues> = {
@@ -3096,6 +3485,9 @@ export const StackValues: MessageFns<StackValues> = {
     }
     if (message.outsideData !== "") {
       writer.uint32(50).string(message.outsideData);
+    }
+    for (const v of message.listed) {
+      writer.uint32(562).string(v!);
     }
     for (const v of message.former) {
       FormerValue.encode(v!, writer.uint32(162).fork()).join();
@@ -3173,6 +3565,14 @@ export const StackValues: MessageFns<StackValues> = {
             message.outsideData = reader.string();
             continue;
           }
+          case 70: {
+            if (tag !== 562) {
+              break;
+            }
+
+            message.listed.push(reader.string());
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -3228,6 +3628,7 @@ export const StackValues: MessageFns<StackValues> = {
     message.generated = object.generated?.map((e) => e) || [];
     message.imported = object.imported?.map((e) => e) || [];
     message.outsideData = object.outsideData ?? "";
+    message.listed = object.listed?.map((e) => e) || [];
     message.former = object.former?.map((e) => FormerValue.fromPartial(e)) || [];
     return message;
   },
@@ -3672,7 +4073,7 @@ export const UpdateStackValuesRequest: MessageFns<UpdateStackValuesRequest> = {
 };
 
 function createBaseStackValuesResponse(): StackValuesResponse {
-  return { values: undefined, revision: 0, obstacle: "", utf8Copy: undefined };
+  return { values: undefined, revision: 0, obstacle: "", utf8Copy: undefined, hasVariableList: undefined };
 }
 
 export const StackValuesResponse: MessageFns<StackValuesResponse> = {
@@ -3688,6 +4089,9 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
     }
     if (message.utf8Copy !== undefined) {
       Utf8Copy.encode(message.utf8Copy, writer.uint32(34).fork()).join();
+    }
+    if (message.hasVariableList !== undefined) {
+      writer.uint32(560).bool(message.hasVariableList);
     }
     return writer;
   },
@@ -3737,6 +4141,14 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
             message.utf8Copy = Utf8Copy.decode(reader, reader.uint32());
             continue;
           }
+          case 70: {
+            if (tag !== 560) {
+              break;
+            }
+
+            message.hasVariableList = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3762,6 +4174,7 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
     message.utf8Copy = (object.utf8Copy !== undefined && object.utf8Copy !== null)
       ? Utf8Copy.fromPartial(object.utf8Copy)
       : undefined;
+    message.hasVariableList = object.hasVariableList ?? undefined;
     return message;
   },
 };

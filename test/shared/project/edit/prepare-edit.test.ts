@@ -158,7 +158,7 @@ secrets: {key: {file: key.txt}, token: {environment: DB_KEY}}`,
       replacing('key.txt', 'other.txt')(replacing('context: .', 'context: app')(source)),
     );
     t.deepEqual(errors, [
-      'compose.yaml:4: services.web.build: the dashboard cannot build images: use "shoal deploy", or replace the build with an image',
+      'compose.yaml:4: services.web.build: only a deployment can build images: use "shoal deploy", or replace the build with an image',
       'secrets.key.file: the file other.txt does not exist',
     ]);
   },
