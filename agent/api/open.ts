@@ -104,6 +104,7 @@ import { readTcpSockets } from './relay/io/task-sockets.ts';
 import { longConnectionRoutes } from './relay/long-connections.ts';
 import { probeRoutes } from './relay/probe-route.ts';
 import { relayedRoutes } from './relay/relayed-routes.ts';
+import { taskCommandRoutes } from './relay/task-command-route.ts';
 import { taskRoutes } from './relay/task-routes.ts';
 import { volumeRoutes, volumeRoutesOfNodes } from './relay/volume-routes.ts';
 import { NodeSearch } from './task-logs/io/node-search.ts';
@@ -306,6 +307,7 @@ async function serve(context: DaemonContext, options: ServeOptions): Promise<voi
         clock,
         log,
       }),
+      ...taskCommandRoutes({ runtime, clock }),
       ...probeRoutes({
         runtime,
         throughProxy: (...request) => sendProbe(paths.proxyProbeSocket, ...request),

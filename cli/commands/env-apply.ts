@@ -2,13 +2,13 @@ import { isShoalError } from '../../shared/errors.ts';
 import { changesService } from '../../shared/project/steps/release.ts';
 import { noteOf } from '../../shared/project/steps/release-limits.ts';
 import { printable } from '../../shared/text/text.ts';
-import { command } from '../command-line/command.ts';
+import { type Call, command } from '../command-line/command.ts';
 import type { Engine } from '../engine/io/engine.ts';
 import { interruptible } from '../follow/io/interruptible.ts';
 import { printHint, warn } from '../output/io/output.ts';
 import { argumentStack } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
-import { prepareValues, releaseValues } from '../stack/apply-values.ts';
+import { type ApplyOptions, prepareValues, releaseValues } from '../stack/apply-values.ts';
 import { PLAN_FLAGS } from '../stack/ask/review.ts';
 import { releasesOf } from '../stack/history.ts';
 import { NOTE, RELEASE_FLAGS, releaseTimeoutMs } from '../stack/release/flags.ts';
@@ -16,24 +16,38 @@ import { reportingOf } from '../stack/report/reporting.ts';
 import { confirmOnTerminal, isAttended } from '../terminal/io/confirm.ts';
 import { DETACH } from './service.ts';
 
+export const APPLY_FLAGS = {
+  ...PLAN_FLAGS,
+  ...NOTE,
+  ...RELEASE_FLAGS,
+  ...DETACH,
+  ...PROJECT_FLAGS,
+};
+
+export function applyOptions(
+  flags: Call<typeof APPLY_FLAGS>['flags'],
+): Omit<ApplyOptions, 'signal'> {
+  return {
+    consent: flags,
+    note: flags.note && noteOf(flags.note),
+    timeoutMs: releaseTimeoutMs(flags.timeout),
+    allowDowntime: flags['allow-downtime'],
+    allowSharedVolumes: flags['allow-shared-volumes'],
+    detach: flags.detach ?? false,
+    reporting: reportingOf(flags),
+  };
+}
+
 export const applyValues = command({
   name: 'apply',
   about:
     'Release the version that a stack runs with its current stored values. The command needs neither the project nor the Git server, builds nothing, and never deploys another commit',
   takes: '[STACK]',
-  flags: { ...PLAN_FLAGS, ...NOTE, ...RELEASE_FLAGS, ...DETACH, ...PROJECT_FLAGS },
+  flags: APPLY_FLAGS,
   waits: true,
   examples: ['shoal env apply', 'shoal env apply --stack shop'],
   async run({ engine, flags, rest }) {
-    const options = {
-      consent: flags,
-      note: flags.note && noteOf(flags.note),
-      timeoutMs: releaseTimeoutMs(flags.timeout),
-      allowDowntime: flags['allow-downtime'],
-      allowSharedVolumes: flags['allow-shared-volumes'],
-      detach: flags.detach ?? false,
-      reporting: reportingOf(flags),
-    };
+    const options = applyOptions(flags);
     const prepared = await prepareValues(engine, await argumentStack(engine, flags, rest));
     await interruptible(engine, (signal) =>
       releaseValues(engine, prepared, { ...options, signal }),

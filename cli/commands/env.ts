@@ -22,6 +22,7 @@ import { argumentStack } from '../project/io/project.ts';
 import { PROJECT_FLAGS } from '../project/project-flags.ts';
 import { applyValues } from './env-apply.ts';
 import { importValues, setValues, unsetValues } from './env-change.ts';
+import { rotateVariable } from './env-rotate.ts';
 
 export const env = command({
   name: 'env',
@@ -44,7 +45,7 @@ export const env = command({
     ...PROJECT_FLAGS,
   },
   examples: ['shoal env', 'shoal env --output .env', 'shoal env --stored api.env --output api.env'],
-  subcommands: [setValues, unsetValues, importValues, applyValues],
+  subcommands: [setValues, unsetValues, importValues, applyValues, rotateVariable],
   async run({ engine, flags, rest }) {
     const { output, stored } = flags;
     if (output === '-' || output === '')

@@ -10,6 +10,7 @@ import {
   runningSource,
   type ValueState,
 } from '../../shared/project/edit/value-changes.ts';
+import type { Finding } from '../../shared/project/plan/findings.ts';
 import { changesService, type ReleaseRequest } from '../../shared/project/steps/release.ts';
 import { noteOf } from '../../shared/project/steps/release-limits.ts';
 import { readValues, type StoredValues } from '../../shared/project/values/stored.ts';
@@ -26,7 +27,13 @@ import { contentVersion } from './secrets/io/content-version.ts';
 
 export type ApplyOptions = FollowOptions &
   Pick<ReleaseRequest, 'note' | 'atomic' | 'allowDowntime' | 'allowSharedVolumes'> &
-  Readonly<{ consent: Consent }>;
+  Readonly<{
+    consent: Consent;
+    /** Returns the findings that the user has to see. It can throw to refuse the release. */
+    review?: (findings: readonly Finding[]) => readonly Finding[];
+    /** Called when the plan is accepted, directly before the release is submitted. */
+    onAccepted?: () => Promise<void>;
+  }>;
 
 export type PreparedValues = Readonly<{
   edit: PreparedEdit;
@@ -91,7 +98,8 @@ export async function releaseValues(
   // If pending values change no service, the managers only record them in the source of the running release.
   if (pending.length === 0 && !edit.steps.some(changesService))
     return printLine(`Stack ${stack} has no pending values that change a service`);
-  const { findings, refusals, warnings: shownWarnings } = await reviewEdit(engine, edit, keepData);
+  const { refusals, warnings: shownWarnings, ...plan } = await reviewEdit(engine, edit, keepData);
+  const findings = options.review?.(plan.findings) ?? plan.findings;
   const review = { stack, findings, isBrief: !options.reporting.isVerbose };
   if (refusals.length > 0) throw refusalError(engine, review, consent, refusals);
   for (const warning of shownWarnings) warn(warning);
@@ -103,14 +111,16 @@ export async function releaseValues(
     ...{ allowDowntime, allowSharedVolumes, keepData, findings },
     allowDestructive: consent['allow-destructive'] ?? false,
     appliesValues: true,
-    submit: (request) =>
-      startDeployment(engine, stack, edit.afterRelease ?? 0, {
+    async submit(request) {
+      await options.onAccepted?.();
+      return startDeployment(engine, stack, edit.afterRelease ?? 0, {
         ...request,
         note,
         atomic,
         timeoutMs,
         loginFor,
-      }),
+      });
+    },
   });
   const ended = recorded && (await followRelease(engine, recorded, { ...options, shownWarnings }));
   await report(engine, { stack, ended }, options);

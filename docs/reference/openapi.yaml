@@ -9534,6 +9534,9 @@ components:
           type: array
           items:
             type: string
+        History:
+          description: Absent until all managers support `shoal env rotate`.
+          $ref: '#/components/schemas/ValueHistory'
         Obstacle:
           description: Why the caller cannot store values.
           type: string
@@ -9565,6 +9568,11 @@ components:
           items:
             type: string
         Imported:
+          type: array
+          items:
+            type: string
+        Rotated:
+          description: The variables with which the password of a database changes from now on, when a release applies them.
           type: array
           items:
             type: string
@@ -11291,6 +11299,21 @@ components:
       required:
         - Name
         - Copies
+    ValueHistory:
+      type: object
+      properties:
+        Changes:
+          description: The times at which variables and files were replaced or removed, oldest first.
+          type: array
+          items:
+            $ref: '#/components/schemas/ValueChange'
+        Accounts:
+          type: array
+          items:
+            $ref: '#/components/schemas/DatabaseAccount'
+      required:
+        - Changes
+        - Accounts
     GitSettings:
       description: The body of `POST /stacks/{name}/git`, without its `Token`.
       type: object
@@ -12154,6 +12177,46 @@ components:
         - Result
         - Severity
         - Reason
+    ValueChange:
+      type: object
+      properties:
+        Name:
+          type: string
+        At:
+          type: string
+        Reverted:
+          description: Whether the value from before this change is the present one again.
+          type: boolean
+      required:
+        - Name
+        - At
+        - Reverted
+    DatabaseAccount:
+      description: An account of PostgreSQL, MariaDB or MySQL whose password is or was a stored variable.
+      type: object
+      properties:
+        Service:
+          type: string
+        User:
+          type: string
+        Variables:
+          description: The stored variables whose present value is the password.
+          type: array
+          items:
+            type: string
+        State:
+          description: The result of the last change of the password in the database. Absent if none was necessary.
+          type: string
+          enum:
+            - pending
+            - set
+            - failed
+        Problem:
+          type: string
+      required:
+        - Service
+        - User
+        - Variables
     GitQuestion:
       type: object
       properties:

@@ -115,6 +115,15 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'password-rotation': {
+    title: 'the rotation of stored values',
+    usage:
+      '`shoal env rotate`. Until all managers support the feature, a restore does not change the password of a database.',
+    since: '0.8.0',
+    // An older leader would release the new password without changing it in the database.
+    detect: {},
+    requiredInLog: false,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

@@ -63,7 +63,7 @@ export const STATE_CHANGES: Readonly<Record<string, StateChange>> = {
     notSearched: 'It runs "deploy", which is searched.',
   },
   'release the stored values of a stack': {
-    commands: list('env apply'),
+    commands: list('env apply, env rotate'),
     routes: [],
     gates: ['release', 'start', 'stop'],
     notSearched: 'It submits its changes as a release, like "deploy", which is searched.',

@@ -27,6 +27,8 @@ export const NIGHTLY = [
   'test/manager/autoscaler/sources/job-libraries.real.test.ts',
   // The OOM order in relay.test.ts, and the simulations of the autoscaler's room.
   'test/e2e/capacity.test.ts',
+  // The simulation in test/manager/operations/passwords.
+  'test/e2e/rotation.test.ts',
   // git.test.ts, and the simulation in test/manager/operations/git.
   'test/e2e/git-shop.test.ts',
   // tutorial.test.ts, failures.test.ts, which deploys the shop, django.test.ts, and test/docs.

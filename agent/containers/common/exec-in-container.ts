@@ -16,7 +16,11 @@ export async function execInContainer(
   { runtime, clock }: Readonly<{ runtime: Pick<Runtime, 'exec'>; clock: Clock }>,
   containerId: string,
   cmd: readonly string[],
-  { timeoutMs, outputBytes }: Readonly<{ timeoutMs: number; outputBytes: number }>,
+  {
+    timeoutMs,
+    outputBytes,
+    input,
+  }: Readonly<{ timeoutMs: number; outputBytes: number; input?: string }>,
   signal: AbortSignal,
 ): Promise<ExecResult> {
   const late = new AbortController();
@@ -32,7 +36,7 @@ export async function execInContainer(
         workingDir: '',
         user: '',
         tty: false,
-        attachStdin: false,
+        attachStdin: input !== undefined,
         attachStdout: true,
         attachStderr: true,
         privileged: false,
@@ -46,6 +50,12 @@ export async function execInContainer(
         once: true,
       },
     );
+    // A command that fails can exit without reading its input. Its exit code then reports that.
+    if (input !== undefined)
+      void process
+        .writeStdin(new TextEncoder().encode(input))
+        .then(() => process.closeStdin())
+        .catch(() => undefined);
     let output = '';
     for await (const { data } of process.output()) {
       if (output.length < outputBytes) output += new TextDecoder().decode(data);

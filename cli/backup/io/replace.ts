@@ -26,6 +26,7 @@ import { contentText, type VolumeRestore } from '../restore-plan.ts';
 import { currentName, stackBackups } from '../stack-backups.ts';
 import { readCoverage } from './coverage.ts';
 import { restoreVolumeBackup } from './restore.ts';
+import { awaitPasswords } from './restored-values.ts';
 import { type ReviewOptions, reviewRestore } from './review-restore.ts';
 
 export type ReplaceOptions = ReviewOptions &
@@ -48,7 +49,7 @@ export async function restoreInPlace(
           Volume: volume ?? currentName(records, backup.volume),
           Node: node,
         }));
-  const planned = await reviewRestore(engine, wanted, options, true);
+  const { restores: planned, stacks } = await reviewRestore(engine, wanted, options, true);
   // The result lists the volumes in the order of the request. Several nodes can have a volume with the same name.
   const describe = (index: number) => {
     const restore = planned[index];
@@ -60,7 +61,8 @@ export async function restoreInPlace(
       Node,
       Backup: backup.name,
     }));
-    return replaceContent(engine, contents, describe);
+    await replaceContent(engine, contents, describe);
+    return awaitPasswords(engine, stacks);
   }
   const uploads: Upload[] = [];
   try {
@@ -78,6 +80,7 @@ export async function restoreInPlace(
       await removeUploads(engine, uploads);
     throw error;
   }
+  await awaitPasswords(engine, stacks);
 }
 
 /** With a stack, `node` receives only the volumes whose node is lost. */

@@ -9,6 +9,7 @@ import { type Engine, EngineError, NotManagerError } from '../../engine/io/engin
 import { hostnameOf } from '../../output/hostname.ts';
 import { printNote, warn } from '../../output/io/output.ts';
 import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
+import { changedValueLines } from '../changed-values.ts';
 import {
   affectedServices,
   foreignRestores,
@@ -18,6 +19,7 @@ import {
 } from '../restore-plan.ts';
 import type { BackupSource } from './backup-source.ts';
 import { readCoverage } from './coverage.ts';
+import { type RestoredStack, readRestoredStacks } from './restored-values.ts';
 
 export type ReviewOptions = Readonly<{
   stack: string | undefined;
@@ -27,7 +29,7 @@ export type ReviewOptions = Readonly<{
 }>;
 
 /**
- * Returns the restores with the times of their backups. Throws if they would overwrite another stack's data, or if the
+ * Returns the restores with the times of their backups, and the stacks that use the volumes. Throws if they would overwrite another stack's data, or if the
  * user declines. Without `replaces`, a volume that no service mounts needs no review, because it has to be empty.
  */
 export async function reviewRestore(
@@ -35,7 +37,7 @@ export async function reviewRestore(
   wanted: readonly VolumeRestore[],
   { stack, own, consent }: ReviewOptions,
   replaces: boolean,
-): Promise<readonly VolumeRestore[]> {
+): Promise<Readonly<{ restores: readonly VolumeRestore[]; stacks: readonly RestoredStack[] }>> {
   const all = await engine.get<ServiceJson[]>('/services').catch((error: unknown) => {
     // A host can restore into its own empty volume without the managers.
     if (replaces || !(error instanceof EngineError)) throw error;
@@ -46,7 +48,7 @@ export async function reviewRestore(
   const rows = all.length === 0 ? [] : (await readCoverage(engine)).Volumes;
   const facts = { stack, services: all.map(({ Spec }) => Spec), rows };
   const services = affectedServices(wanted, facts);
-  if (!replaces && services.length === 0) return wanted;
+  if (!replaces && services.length === 0) return { restores: wanted, stacks: [] };
   const restores: VolumeRestore[] = [];
   for (const one of wanted)
     restores.push({ ...one, copiedAtMs: await copyTimeOf(engine, one.backup, own) });
@@ -56,14 +58,23 @@ export async function reviewRestore(
     const node = nodes.find(({ ID }) => ID === one.Node);
     return node ? { ...one, Node: hostnameOf(node) } : one;
   });
-  const lines = [...restoreLines(named, services, replaces), ...groupWarnings(wanted, facts)];
+  const affected = facts.services.filter(({ Name }) => services.includes(Name));
+  const stacks = await readRestoredStacks(engine, affected);
+  const backupAtMs = Math.min(...wanted.map(({ backup }) => backup.atMs));
+  const lines = [
+    ...restoreLines(named, services, replaces),
+    ...groupWarnings(wanted, facts),
+    ...stacks.flatMap((one) =>
+      changedValueLines(one.stack, one.history, backupAtMs, replaces ? one.services : []),
+    ),
+  ];
   printNote(`${[heading, ...lines].map(printable).join('\n')}\n`);
   const refusals = consent['allow-shared-volumes'] ? [] : foreignRestores(restores, facts);
   if (refusals.length > 0)
     throw new Error([...refusals.map(printable), 'Nothing was changed.'].join('\n'));
   if (!consent.yes && (await confirmOnTerminal('Continue?')) === false)
     throw new Error('nothing was changed');
-  return restores;
+  return { restores, stacks };
 }
 
 /** Returns the time in the header of a backup, or undefined if the leader does not list the backup. */

@@ -1,6 +1,10 @@
 // The history of a stack's values. Services, releases and backups keep a value after it was replaced or removed.
 
-import type { FormerValue, StackValues } from '../../../shared/gen/shoal/v1/releases.ts';
+import type {
+  FormerValue,
+  StackValues,
+  ValueChange,
+} from '../../../shared/gen/shoal/v1/releases.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { MAX_DATA_BYTES } from '../file-size-limits.ts';
 
@@ -31,6 +35,16 @@ export function formerValues(
     kept.add(one);
   }
   return all.filter((one) => kept.has(one));
+}
+
+/** Returns the changes of the values, without their contents. */
+export function valueChanges(values: StackValues): ValueChange[] {
+  const present = contentsOf(values);
+  return values.former.map(({ untilMs, ...earlier }) => ({
+    name: earlier.name,
+    atMs: untilMs,
+    isReverted: present.some((one) => sameValue(one, earlier)),
+  }));
 }
 
 type Content = Omit<FormerValue, 'untilMs'>;

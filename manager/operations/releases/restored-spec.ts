@@ -44,6 +44,8 @@ export type RestoreContext = Readonly<{
   stack: string;
   live: Service | undefined;
   isUndo: boolean;
+  /** Set if the secrets return to their recorded versions, as far as these exist. */
+  revertsSecrets?: boolean | undefined;
 }>;
 
 /** A name has at most 64 characters, and a suffix adds a dot and ten characters. */
@@ -63,6 +65,7 @@ export async function restoredSpec(
   const rotated = new Set<string>();
   const versionOf = (name: string, stored: Secret | undefined) => {
     if (SHIPPED_LABEL in (stored?.spec?.labels ?? {})) return stored;
+    if (stored && context.revertsSecrets) return stored;
     const { used, current } = versionsFor(context, name, stored);
     // A version that no service has received is not a rotation.
     if (stored && isUndo && used === undefined) return stored;

@@ -12,6 +12,7 @@ import { precondition } from '../../model/errors.ts';
 import { isRecreation, isRunning, kindOf, stateOf } from '../../model/services/releases.ts';
 import { isPausedByFailure } from '../../safety/working-version.ts';
 import type { ReadView } from '../../store/types.ts';
+import { changesRotatedPassword } from '../passwords/plan.ts';
 import { otherReturns, planCarries, reversedReplacements } from './carries.ts';
 import { type Actor, callerOfAuthor, type Draft, draftOf } from './changes.ts';
 import { secondStackRefusals, startFirstWarnings } from './data-checks.ts';
@@ -47,6 +48,8 @@ type Return = Readonly<{
   specs: ReadonlyMap<string, ServiceSpec | undefined>;
   /** For an undo, the specs that the failed release has left. Later changes of a service are kept. */
   left?: ReadonlyMap<string, ServiceSpec | undefined>;
+  /** As in `RestoreContext`. */
+  revertsSecrets?: boolean;
 }>;
 
 export type RollbackRequest = Pick<Rollback, 'to' | 'allowEmptyVolumes' | 'allowSharedVolumes'> &
@@ -150,6 +153,12 @@ export async function planUndo(
     .filter((entry) => isStillOwn(store, entry));
   const all = new Map(changed.map(({ name }) => [name, earlierOf(name)]));
   const databases = convertedDatabases(store, failed, all);
+  // The leader gives such a database its earlier password again, so the services must return to that password too.
+  const revertsSecrets = failed.services.some(
+    ({ name, specId }) =>
+      !databases.services.has(name) &&
+      changesRotatedPassword(store, earlierOf(name), specOf(store, specId)),
+  );
   const passwords = withRotatedPasswords(
     all,
     (name) => store.byName('service', name)?.spec,
@@ -158,12 +167,15 @@ export async function planUndo(
   const isUndone = (name: string) => !databases.services.has(name);
   const planned = await planReturn(files, actor, failed, {
     target: undefined,
-    specs: new Map([...passwords.specs].filter(([name]) => isUndone(name))),
+    revertsSecrets,
+    specs: new Map(
+      [...(revertsSecrets ? all : passwords.specs)].filter(([name]) => isUndone(name)),
+    ),
     left: new Map(changed.map((entry) => [entry.name, specLeftBy(store, entry)])),
   });
   const ranOnce = planned.entries.filter(({ runsOnce }) => runsOnce).map(({ name }) => name);
   const variables = passwords.held.filter(
-    ({ service }) => isUndone(service) && !ranOnce.includes(service),
+    ({ service }) => !revertsSecrets && isUndone(service) && !ranOnce.includes(service),
   );
   const held = [...databases.held, ...variables, ...planned.held];
   const restored = history.find((one) => stateOf(one) === 'deployed');
@@ -266,7 +278,7 @@ async function planReturn(
   files: Draft,
   actor: Actor,
   newest: Release,
-  { target, specs: targets, left }: Return,
+  { target, specs: targets, left, revertsSecrets }: Return,
 ): Promise<Readonly<{ entries: readonly Entry[]; warnings: string[]; held: InputResult[] }>> {
   const { stack } = newest;
   const live = servicesOf(files.store, stack);
@@ -287,7 +299,7 @@ async function planReturn(
       entries.push({ ...kept, action: 'remove', spec: undefined, undoSpec: undefined });
     else {
       const context = { files, actor, stack, live: kept.live, isUndo: target === undefined };
-      const restored = await restoredSpec(wanted, context);
+      const restored = await restoredSpec(wanted, { ...context, revertsSecrets });
       if (restored.rotated.length > 0) held.push(heldInput(name, 'secret', restored.rotated));
       const from = left?.get(name);
       const spec =

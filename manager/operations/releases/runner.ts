@@ -28,6 +28,7 @@ import { withRepairsFirst } from './group-repairs.ts';
 import { handoversIn } from './handovers.ts';
 import { historyOf, servicesOf } from './history.ts';
 import { observe } from './observe.ts';
+import { passwordStep } from './password-step.ts';
 import { refusalText } from './plan.ts';
 import { collect, removeExpired } from './retention.ts';
 import { lookUpSources, type SourceDeps } from './sources.ts';
@@ -236,6 +237,7 @@ class Runner {
       await this.#awaits(release, (converts ? convert() : undefined) ?? carryStep(store, release))
     )
       return;
+    if (await this.#awaits(release, passwordStep(store, release))) return;
     const unserved = visits.failure(release);
     if (unserved !== undefined) return this.#fail(release, unserved);
     const progress = this.#progressOf(release);

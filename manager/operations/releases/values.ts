@@ -8,6 +8,7 @@ import {
   StackValues,
   type StackValuesResponse,
   type UpdateStackValuesRequest,
+  type ValueHistory,
 } from '../../../shared/gen/shoal/v1/releases.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { newId } from '../../../shared/ids.ts';
@@ -19,7 +20,7 @@ import { writableHostPaths } from '../../../shared/volumes/backup-coverage.ts';
 import type { NodeReport } from '../../../shared/volumes/node-report.ts';
 import type { ControlDeps } from '../../api/control/deps.ts';
 import { invalid } from '../../model/errors.ts';
-import { formerValues } from '../../model/services/former-values.ts';
+import { formerValues, valueChanges } from '../../model/services/former-values.ts';
 import {
   utf8FilesOf,
   valueNames,
@@ -28,7 +29,9 @@ import {
   valuesRemoval,
   valuesRevision,
 } from '../../model/services/stack-values.ts';
+import { checkFeature } from '../../model/version-gates.ts';
 import type { ReadView } from '../../store/types.ts';
+import { databaseAccounts } from '../passwords/plan.ts';
 import { objectsOf } from './history.ts';
 import { externalVolumes, type FoundVolume } from './stack-volumes.ts';
 
@@ -45,6 +48,19 @@ function denialOf(caller: Caller, stack: string): string | undefined {
   return `${caller.role} ${JSON.stringify(caller.name)} is not allowed to read or change the stored values of stack ${stack}: this requires the operator role, and a scope that includes the prefix ${stack}_`;
 }
 
+function historyOfValues(
+  view: ReadView,
+  stack: string,
+  values = StackValues.create(),
+): ValueHistory | undefined {
+  if (!usableFeatures(view.all('node')).includes('password-rotation')) return undefined;
+  const hasValues = valueNames(values).length > 0;
+  return {
+    changes: valueChanges(values),
+    accounts: hasValues ? databaseAccounts(view, stack) : [],
+  };
+}
+
 /** Returns undefined if the stack has no values, or only former ones. */
 function presentValues(view: ReadView, stack: string): StackValues | undefined {
   const values = valuesOf(view, stack);
@@ -56,7 +72,8 @@ export function readValues(view: ReadView, caller: Caller, stack: string): Stack
   const [values, denial] = [presentValues(view, stack), denialOf(caller, stack)];
   if (values && denial) throw new ShoalError('permission-denied', denial);
   return {
-    values: values && { ...values, former: [] },
+    values: values && { ...values, former: [], passwords: [] },
+    history: historyOfValues(view, stack, values),
     utf8Copy: { data: Buffer.alloc(0), files: utf8FilesOf(view, stack) },
     revision: values ? valuesRevision(view, stack) : 0,
     obstacle: denial ?? '',
@@ -85,6 +102,7 @@ export async function updateValues(
   if (problem) throw invalid(problem);
   if (valueNames(set).some((name) => !/^\P{Cc}{1,1024}$/u.test(name)))
     throw invalid('the name of a file or a registry must be one line of 1 to 1024 characters');
+  if (set.rotated.length > 0) checkFeature(store, 'password-rotation');
   const before = valuesOf(store, stack) ?? StackValues.create();
   const taken = Object.keys(set.variables).filter(
     (name) =>
@@ -124,6 +142,9 @@ function merged(before: StackValues, set: StackValues, unset: readonly string[])
     files: part(before.files, set.files),
     logins: part(before.logins, set.logins),
     generated: generated.filter((name) => Object.hasOwn(variables, name)),
+    rotated: [...new Set([...before.rotated, ...set.rotated])].filter((name) =>
+      Object.hasOwn(variables, name),
+    ),
     imported: [...new Set([...before.imported, ...set.imported])],
     listed: [...new Set([...before.listed.filter((name) => !unset.includes(name)), ...set.listed])],
   };

@@ -20,6 +20,7 @@ import { type HostPoolDeps, runHostPool } from '../../operations/host-pool/runne
 import { type LocalVolumeDeps, runLocalVolumes } from '../../operations/local-volumes/runner.ts';
 import { runMaintenance } from '../../operations/maintenance/runner.ts';
 import { type MigrationDeps, runMigration } from '../../operations/migration/runner.ts';
+import { runPasswords } from '../../operations/passwords/runner.ts';
 import { type RunnerDeps, runReleases } from '../../operations/releases/runner.ts';
 import { runProblems } from '../../problems/runner.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
@@ -74,6 +75,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     scheduler: (signal) => runScheduler(ports, signal),
     autoscaler: (signal) => autoscaler.run(signal),
     releases: (signal) => runReleases(ports, signal),
+    passwords: (signal) => runPasswords(ports, signal),
     'canary-analysis': (signal) => runCanaryAnalysis(ports, signal),
     members: (signal) => runMembers(ports, signal),
     'root-rotation': (signal) => runRootRotation(ports, ports.rootDigest, signal),

@@ -20,8 +20,34 @@ export type StackValuesJson = Readonly<{
    * Absent while a manager runs 0.7.0, in which case that applies to all of them.
    */
   Legacy?: readonly string[];
+  /** Absent until all managers support `shoal env rotate`. */
+  History?: ValueHistoryJson;
   /** Why the caller cannot store values. */
   Obstacle?: string;
+}>;
+
+export type ValueHistoryJson = Readonly<{
+  /** The times at which variables and files were replaced or removed, oldest first. */
+  Changes: readonly ValueChangeJson[];
+  Accounts: readonly DatabaseAccountJson[];
+}>;
+
+export type ValueChangeJson = Readonly<{
+  Name: string;
+  At: string;
+  /** Whether the value from before this change is the present one again. */
+  Reverted: boolean;
+}>;
+
+/** An account of PostgreSQL, MariaDB or MySQL whose password is or was a stored variable. */
+export type DatabaseAccountJson = Readonly<{
+  Service: string;
+  User: string;
+  /** The stored variables whose present value is the password. */
+  Variables: readonly string[];
+  /** The result of the last change of the password in the database. Absent if none was necessary. */
+  State?: 'pending' | 'set' | 'failed';
+  Problem?: string;
 }>;
 
 /** The body of `POST /stacks/{name}/values`. The values that it does not name stay. */
@@ -31,6 +57,8 @@ export type StackValuesChangeJson = Readonly<{
   Logins?: StringMap;
   Generated?: readonly string[];
   Imported?: readonly string[];
+  /** The variables with which the password of a database changes from now on, when a release applies them. */
+  Rotated?: readonly string[];
   /** The names of the variables, files and registries to remove. */
   Unset?: readonly string[];
   /** Refuses the request with status 409 if one of `Variables` already has another value. */

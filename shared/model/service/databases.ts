@@ -60,6 +60,22 @@ export const POSTGRES = {
   client: { port: 5432, words: ['postgres', 'postgresql', 'postgis', 'pg'] },
 } as const satisfies Database;
 
+export const MYSQL = {
+  name: 'MySQL',
+  images: ['mysql', 'mysql-server', 'mariadb', 'mariadb-galera', 'percona', 'percona-server'],
+  server: 'mysqld',
+  marker: 'ibdata1',
+  processes: '(mysqld|mariadbd)(.safe)?',
+  directories: ['/var/lib/mysql', '/bitnami/mysql', '/bitnami/mariadb'],
+  layout: {
+    directory: '/var/lib/mysql',
+    locators: ['--datadir'],
+    initial: /^(MYSQL|MARIADB)_((ROOT_)?PASSWORD(_HASH)?|USER|DATABASE|ROOT_HOST)(_FILE)?$/,
+    runsScripts: true,
+  },
+  client: { port: 3306, words: ['mysql', 'mariadb'] },
+} as const satisfies Database;
+
 export const REDIS = {
   name: 'Redis',
   images: ['redis', 'redis-stack', 'redis-stack-server', 'valkey', 'keydb'],
@@ -99,21 +115,7 @@ const other = (
 
 export const DATABASES: readonly Database[] = [
   POSTGRES,
-  {
-    name: 'MySQL',
-    images: ['mysql', 'mysql-server', 'mariadb', 'mariadb-galera', 'percona', 'percona-server'],
-    server: 'mysqld',
-    marker: 'ibdata1',
-    processes: '(mysqld|mariadbd)(.safe)?',
-    directories: ['/var/lib/mysql', '/bitnami/mysql', '/bitnami/mariadb'],
-    layout: {
-      directory: '/var/lib/mysql',
-      locators: ['--datadir'],
-      initial: /^(MYSQL|MARIADB)_((ROOT_)?PASSWORD(_HASH)?|USER|DATABASE|ROOT_HOST)(_FILE)?$/,
-      runsScripts: true,
-    },
-    client: { port: 3306, words: ['mysql', 'mariadb'] },
-  },
+  MYSQL,
   REDIS,
   {
     name: 'MongoDB',

@@ -236,7 +236,7 @@ export function withStoredContents(
 }
 
 /** A file that cannot be parsed declares nothing here. The loader reports its error. */
-function formatsOf(source: Source): Map<string, Format> {
+export function formatsOf(source: Source): Map<string, Format> {
   const parsed = (name: string) => {
     try {
       return parseYamlDocuments(textOf(source, name) ?? '', name, source.Directory);

@@ -12,6 +12,7 @@ export type Format = Readonly<{ kind: string; size: number }>;
 
 const FORMAT = /^(password|hex|base64)(?: +(\d+))?$/;
 const DEFAULT_SIZE = 32;
+export const DEFAULT_FORMAT: Format = { kind: 'password', size: DEFAULT_SIZE };
 const MAX_SIZE = 1024;
 const LETTERS_AND_DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 

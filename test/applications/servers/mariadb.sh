@@ -16,6 +16,7 @@ if [ ! -d /var/lib/mysql/mysql ]; then
   mariadb -u root -e "CREATE DATABASE $MARIADB_DATABASE;
     GRANT ALL ON $MARIADB_DATABASE.* TO $MARIADB_USER IDENTIFIED BY '$MARIADB_PASSWORD'"
   for dump in /docker-entrypoint-initdb.d/*.sql; do [ ! -e "$dump" ] || mariadb -u root "$MARIADB_DATABASE" <"$dump"; done
+  [ -z "${MARIADB_ROOT_PASSWORD:-}" ] || mariadb -u root -e "SET PASSWORD = PASSWORD('$MARIADB_ROOT_PASSWORD')"
   kill $!
   wait $!
 fi

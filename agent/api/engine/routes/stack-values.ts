@@ -1,18 +1,30 @@
-import type { StackValuesJson } from '../../../../shared/docker/api/stack-values.ts';
-import { StackValues, type StackValuesResponse } from '../../../../shared/gen/shoal/v1/releases.ts';
+import type {
+  DatabaseAccountJson,
+  StackValuesJson,
+  ValueHistoryJson,
+} from '../../../../shared/docker/api/stack-values.ts';
+import {
+  StackValues,
+  type StackValuesResponse,
+  type ValueHistory,
+} from '../../../../shared/gen/shoal/v1/releases.ts';
 import { base64, exact, flag, mapOf, textMap, texts } from '../../../../shared/json/codec.ts';
 import { json } from '../../http/http.ts';
 import type { Route } from '../../http/router.ts';
 import type { EngineDeps } from '../deps.ts';
 
 const changeBody = exact<
-  Omit<StackValues, 'outsideData' | 'former' | 'listed'> & { unset: string[]; ifAbsent: boolean }
+  Omit<StackValues, 'outsideData' | 'listed' | 'former' | 'passwords'> & {
+    unset: string[];
+    ifAbsent: boolean;
+  }
 >({
   variables: ['Variables', textMap],
   files: ['Files', mapOf(base64)],
   logins: ['Logins', textMap],
   generated: ['Generated', texts],
   imported: ['Imported', texts],
+  rotated: ['Rotated', texts],
   unset: ['Unset', texts],
   ifAbsent: ['IfAbsent', flag],
 });
@@ -47,6 +59,7 @@ function valuesJson({
   revision,
   obstacle,
   hasVariableList,
+  history,
 }: StackValuesResponse): StackValuesJson {
   const names = Object.keys({ ...values.variables, ...values.files });
   return {
@@ -58,7 +71,25 @@ function valuesJson({
     Generated: values.generated,
     Imported: values.imported,
     ...(hasVariableList && { Legacy: names.filter((name) => !values.listed.includes(name)) }),
+    ...(history && { History: historyJson(history) }),
     ...(obstacle !== '' && { Obstacle: obstacle }),
+  };
+}
+
+function historyJson({ changes, accounts }: ValueHistory): ValueHistoryJson {
+  return {
+    Changes: changes.map(({ name, atMs, isReverted }) => ({
+      Name: name,
+      At: new Date(atMs).toISOString(),
+      Reverted: isReverted,
+    })),
+    Accounts: accounts.map(({ service, user, variables, state, problem }) => ({
+      Service: service,
+      User: user,
+      Variables: variables,
+      ...(state !== '' && { State: state as NonNullable<DatabaseAccountJson['State']> }),
+      ...(problem !== '' && { Problem: problem }),
+    })),
   };
 }
 

@@ -357,6 +357,10 @@ export interface StackValues {
   listed: string[];
   /** The replaced and removed values, oldest first. Requests cannot set them, and responses omit them. */
   former: FormerValue[];
+  /** The variables that `env rotate` has drawn. The leader changes a database's password along with such a variable. */
+  rotated: string[];
+  /** The last change of each database account. Requests cannot set them, and responses omit them. */
+  passwords: DatabasePassword[];
 }
 
 export interface StackValues_VariablesEntry {
@@ -372,6 +376,41 @@ export interface StackValues_FilesEntry {
 export interface StackValues_LoginsEntry {
   key: string;
   value: string;
+}
+
+export interface DatabasePassword {
+  service: string;
+  user: string;
+  password: string;
+  /** pending, set or failed. Only `set` establishes which password the database has. */
+  state: string;
+  problem: string;
+  /** The start of the last replacement of the service's data that this change covers. */
+  restoredAtMs: number;
+}
+
+/** An account of PostgreSQL, MariaDB or MySQL whose password is or was a stored variable. */
+export interface DatabaseAccount {
+  service: string;
+  user: string;
+  /** The stored variables whose present value is the password. */
+  variables: string[];
+  /** As in `DatabasePassword`. Empty if the leader has not had to change the password. */
+  state: string;
+  problem: string;
+}
+
+export interface ValueChange {
+  name: string;
+  atMs: number;
+  /** Whether the value from before this change is the present one again. */
+  isReverted: boolean;
+}
+
+export interface ValueHistory {
+  /** Oldest first. */
+  changes: ValueChange[];
+  accounts: DatabaseAccount[];
 }
 
 export interface FormerValue {
@@ -410,7 +449,11 @@ export interface StackValuesResponse {
     | Utf8Copy
     | undefined;
   /** Whether all managers support the feature `variable-list`. */
-  hasVariableList?: boolean | undefined;
+  hasVariableList?:
+    | boolean
+    | undefined;
+  /** Absent until all managers support the feature `password-rotation`. */
+  history?: ValueHistory | undefined;
 }
 
 export interface ListStackDataRequest {
@@ -3463,7 +3506,18 @@ export const RemoveReleasesResponse: MessageFns<RemoveReleasesResponse> = {
 };
 
 function createBaseStackValues(): StackValues {
-  return { variables: {}, files: {}, logins: {}, generated: [], imported: [], outsideData: "", listed: [], former: [] };
+  return {
+    variables: {},
+    files: {},
+    logins: {},
+    generated: [],
+    imported: [],
+    outsideData: "",
+    listed: [],
+    former: [],
+    rotated: [],
+    passwords: [],
+  };
 }
 
 export const StackValues: MessageFns<StackValues> = {
@@ -3491,6 +3545,12 @@ export const StackValues: MessageFns<StackValues> = {
     }
     for (const v of message.former) {
       FormerValue.encode(v!, writer.uint32(162).fork()).join();
+    }
+    for (const v of message.rotated) {
+      writer.uint32(170).string(v!);
+    }
+    for (const v of message.passwords) {
+      DatabasePassword.encode(v!, writer.uint32(178).fork()).join();
     }
     return writer;
   },
@@ -3581,6 +3641,22 @@ export const StackValues: MessageFns<StackValues> = {
             message.former.push(FormerValue.decode(reader, reader.uint32()));
             continue;
           }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.rotated.push(reader.string());
+            continue;
+          }
+          case 22: {
+            if (tag !== 178) {
+              break;
+            }
+
+            message.passwords.push(DatabasePassword.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3630,6 +3706,8 @@ export const StackValues: MessageFns<StackValues> = {
     message.outsideData = object.outsideData ?? "";
     message.listed = object.listed?.map((e) => e) || [];
     message.former = object.former?.map((e) => FormerValue.fromPartial(e)) || [];
+    message.rotated = object.rotated?.map((e) => e) || [];
+    message.passwords = object.passwords?.map((e) => DatabasePassword.fromPartial(e)) || [];
     return message;
   },
 };
@@ -3831,6 +3909,370 @@ export const StackValues_LoginsEntry: MessageFns<StackValues_LoginsEntry> = {
     const message = createBaseStackValues_LoginsEntry();
     message.key = object.key ?? "";
     message.value = object.value ?? "";
+    return message;
+  },
+};
+
+function createBaseDatabasePassword(): DatabasePassword {
+  return { service: "", user: "", password: "", state: "", problem: "", restoredAtMs: 0 };
+}
+
+export const DatabasePassword: MessageFns<DatabasePassword> = {
+  encode(message: DatabasePassword, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.user !== "") {
+      writer.uint32(18).string(message.user);
+    }
+    if (message.password !== "") {
+      writer.uint32(26).string(message.password);
+    }
+    if (message.state !== "") {
+      writer.uint32(34).string(message.state);
+    }
+    if (message.problem !== "") {
+      writer.uint32(42).string(message.problem);
+    }
+    if (message.restoredAtMs !== 0) {
+      writer.uint32(48).int64(message.restoredAtMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DatabasePassword {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDatabasePassword();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.password = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.restoredAtMs = longToNumber(reader.int64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DatabasePassword>): DatabasePassword {
+    return DatabasePassword.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DatabasePassword>): DatabasePassword {
+    const message = createBaseDatabasePassword();
+    message.service = object.service ?? "";
+    message.user = object.user ?? "";
+    message.password = object.password ?? "";
+    message.state = object.state ?? "";
+    message.problem = object.problem ?? "";
+    message.restoredAtMs = object.restoredAtMs ?? 0;
+    return message;
+  },
+};
+
+function createBaseDatabaseAccount(): DatabaseAccount {
+  return { service: "", user: "", variables: [], state: "", problem: "" };
+}
+
+export const DatabaseAccount: MessageFns<DatabaseAccount> = {
+  encode(message: DatabaseAccount, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.service !== "") {
+      writer.uint32(10).string(message.service);
+    }
+    if (message.user !== "") {
+      writer.uint32(18).string(message.user);
+    }
+    for (const v of message.variables) {
+      writer.uint32(26).string(v!);
+    }
+    if (message.state !== "") {
+      writer.uint32(34).string(message.state);
+    }
+    if (message.problem !== "") {
+      writer.uint32(42).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DatabaseAccount {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDatabaseAccount();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.service = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.variables.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.state = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DatabaseAccount>): DatabaseAccount {
+    return DatabaseAccount.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DatabaseAccount>): DatabaseAccount {
+    const message = createBaseDatabaseAccount();
+    message.service = object.service ?? "";
+    message.user = object.user ?? "";
+    message.variables = object.variables?.map((e) => e) || [];
+    message.state = object.state ?? "";
+    message.problem = object.problem ?? "";
+    return message;
+  },
+};
+
+function createBaseValueChange(): ValueChange {
+  return { name: "", atMs: 0, isReverted: false };
+}
+
+export const ValueChange: MessageFns<ValueChange> = {
+  encode(message: ValueChange, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    if (message.isReverted !== false) {
+      writer.uint32(24).bool(message.isReverted);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ValueChange {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseValueChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isReverted = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ValueChange>): ValueChange {
+    return ValueChange.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ValueChange>): ValueChange {
+    const message = createBaseValueChange();
+    message.name = object.name ?? "";
+    message.atMs = object.atMs ?? 0;
+    message.isReverted = object.isReverted ?? false;
+    return message;
+  },
+};
+
+function createBaseValueHistory(): ValueHistory {
+  return { changes: [], accounts: [] };
+}
+
+export const ValueHistory: MessageFns<ValueHistory> = {
+  encode(message: ValueHistory, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.changes) {
+      ValueChange.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.accounts) {
+      DatabaseAccount.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ValueHistory {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseValueHistory();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.changes.push(ValueChange.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.accounts.push(DatabaseAccount.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ValueHistory>): ValueHistory {
+    return ValueHistory.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ValueHistory>): ValueHistory {
+    const message = createBaseValueHistory();
+    message.changes = object.changes?.map((e) => ValueChange.fromPartial(e)) || [];
+    message.accounts = object.accounts?.map((e) => DatabaseAccount.fromPartial(e)) || [];
     return message;
   },
 };
@@ -4073,7 +4515,14 @@ export const UpdateStackValuesRequest: MessageFns<UpdateStackValuesRequest> = {
 };
 
 function createBaseStackValuesResponse(): StackValuesResponse {
-  return { values: undefined, revision: 0, obstacle: "", utf8Copy: undefined, hasVariableList: undefined };
+  return {
+    values: undefined,
+    revision: 0,
+    obstacle: "",
+    utf8Copy: undefined,
+    hasVariableList: undefined,
+    history: undefined,
+  };
 }
 
 export const StackValuesResponse: MessageFns<StackValuesResponse> = {
@@ -4092,6 +4541,9 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
     }
     if (message.hasVariableList !== undefined) {
       writer.uint32(560).bool(message.hasVariableList);
+    }
+    if (message.history !== undefined) {
+      ValueHistory.encode(message.history, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -4149,6 +4601,14 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
             message.hasVariableList = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.history = ValueHistory.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4175,6 +4635,9 @@ export const StackValuesResponse: MessageFns<StackValuesResponse> = {
       ? Utf8Copy.fromPartial(object.utf8Copy)
       : undefined;
     message.hasVariableList = object.hasVariableList ?? undefined;
+    message.history = (object.history !== undefined && object.history !== null)
+      ? ValueHistory.fromPartial(object.history)
+      : undefined;
     return message;
   },
 };
