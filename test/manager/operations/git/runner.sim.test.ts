@@ -154,11 +154,11 @@ test('a temporary failure is retried with backoff, and raises a problem after fi
   deployedOnce(t, git, hash);
 });
 
-test('a failed commit waits for new values or a request, and its messages have no value', async (t) => {
+test('a failed commit waits for a value that it lacks or a request, and its messages have no value', async (t) => {
   const git = await GitFixture.start();
   const hash = git.push({
     image: 'web:1',
-    outcome: { kind: 'failed', message: 'invalid port hunter22' },
+    outcome: { kind: 'failed', message: 'invalid port hunter22', missingValues: ['KEY'] },
   });
   const attempts = async () => {
     await git.world.run(100_000);
