@@ -40,6 +40,7 @@ import { withStoredParts, withUpdateConfigs } from '../json/service-defaults.ts'
 import { JsonCache } from '../lists/json-cache.ts';
 import { joinElements, jsonList } from '../lists/json-list.ts';
 import { headOf } from '../lists/list-chunk.ts';
+import { sharedCache } from '../lists/shared-cache.ts';
 import { type Filters, parseFilters, valuesIn } from '../query/filters.ts';
 import { autoscaleWarnings } from '../services/autoscale-warnings.ts';
 import { type PinnedSpec, withPinnedImage } from '../services/cluster-image.ts';
@@ -64,11 +65,11 @@ const STATUS_TIMEOUT_MS = 1_000;
 const SERVICE_FILTERS = ['id', 'name', 'label', 'mode', 'runtime'];
 
 export function serviceRoutes(deps: Deps): Route[] {
-  const rendered = new JsonCache((service: Service) => serviceJson(service));
+  const cacheOf = sharedCache(() => new JsonCache((service: Service) => serviceJson(service)));
   return [
-    ['GET /services', (call) => list(deps, rendered, call)],
+    ['GET /services', (call) => list(deps, cacheOf(call.caller), call)],
     ['POST /services/create', (call) => create(deps, call)],
-    ['GET /services/{id}', (call) => inspect(deps, rendered, call)],
+    ['GET /services/{id}', (call) => inspect(deps, cacheOf(call.caller), call)],
     ['POST /services/{id}/update', (call) => update(deps, call)],
     // The rollout, rebalance, volume-move, explain and plan routes are not in Docker's API.
     ['POST /services/{id}/rollout', (call) => changeRollout(deps, call)],

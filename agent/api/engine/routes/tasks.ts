@@ -6,6 +6,7 @@ import { idForFilter } from '../control-access.ts';
 import type { EngineDeps } from '../deps.ts';
 import { taskJson, taskState } from '../json/task.ts';
 import { jsonList } from '../lists/json-list.ts';
+import { sharedCache } from '../lists/shared-cache.ts';
 import { networkIdsOf, TaskTexts } from '../lists/task-texts.ts';
 import { booleanIn, type Filters, parseFilters, valuesIn, wordsIn } from '../query/filters.ts';
 import type { ControlClient } from '../types.ts';
@@ -31,9 +32,9 @@ const STATES = [
 ];
 
 export function taskRoutes(deps: Deps): Route[] {
-  const texts = new TaskTexts();
+  const cacheOf = sharedCache(() => new TaskTexts());
   return [
-    ['GET /tasks', (call) => list(deps, texts, call)],
+    ['GET /tasks', (call) => list(deps, cacheOf(call.caller), call)],
     [
       'GET /tasks/{id}',
       async (call) => {
