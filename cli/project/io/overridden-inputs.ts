@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Note } from '../../../shared/project/compose/check.ts';
 import { valueIn } from '../../../shared/project/compose/interpolate.ts';
-import type { Conflict } from '../../../shared/project/values/resolve.ts';
+import type { Conflict } from '../../../shared/project/compose/variable-list.ts';
 import { isLegacy, storedFile } from '../../../shared/project/values/stored.ts';
 import { bytesIn } from '../../files/io/input-file.ts';
 import type { StoredInputs } from './stored-variables.ts';

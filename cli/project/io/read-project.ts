@@ -8,6 +8,7 @@ import { ALL_COMPOSE, type MeaningOf } from '../../../shared/project/compose/mea
 import { mountPathOf } from '../../../shared/project/compose/paths.ts';
 import { activeProfiles } from '../../../shared/project/compose/profiles.ts';
 import { UNSET_IN_DOTENV, unsetText } from '../../../shared/project/compose/unset-variables.ts';
+import type { Conflict, StoredReach } from '../../../shared/project/compose/variable-list.ts';
 import type { ProjectInputs } from '../../../shared/project/edit/capture.ts';
 import { contentSources } from '../../../shared/project/edit/references.ts';
 import type { Project } from '../../../shared/project/resolve/client.ts';
@@ -18,7 +19,6 @@ import {
   storedNameOf,
   VARIABLES_FILE,
 } from '../../../shared/project/values/names.ts';
-import type { Conflict, StoredReach } from '../../../shared/project/values/resolve.ts';
 import {
   listedVariables,
   NO_VALUES,

@@ -1,13 +1,13 @@
 import { realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Node } from '../../../shared/project/compose/node.ts';
+import type { Overrides } from '../../../shared/project/compose/variable-list.ts';
 import {
   type Generation,
   planGeneration,
   withPending,
 } from '../../../shared/project/values/generation.ts';
 import { randomValue } from '../../../shared/project/values/io/random-value.ts';
-import type { Overrides } from '../../../shared/project/values/resolve.ts';
 import { isLegacy, type StoredValues } from '../../../shared/project/values/stored.ts';
 import { declaredFormats } from '../../../shared/project/values/x-generate.ts';
 import { checkoutOf } from '../../files/io/checkout.ts';

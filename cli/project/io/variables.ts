@@ -8,7 +8,7 @@ import {
   type ResolveOptions,
   resolveVariables,
   type VariableSources,
-} from '../../../shared/project/values/resolve.ts';
+} from '../../../shared/project/compose/variable-list.ts';
 import { readComposeText } from '../../files/io/input-file.ts';
 import { noteRead } from '../../files/io/read-observer.ts';
 import { variablesFileOf } from '../environment.ts';

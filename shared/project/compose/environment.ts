@@ -1,9 +1,3 @@
-import {
-  type Conflict,
-  type Definition,
-  resolveEnvFiles,
-  type StoredReach,
-} from '../values/resolve.ts';
 import type { Note } from './check.ts';
 import { atFile, parseDotenv } from './dotenv.ts';
 import { envLinesOf } from './env-file.ts';
@@ -22,6 +16,12 @@ import {
   withEntries,
 } from './node.ts';
 import { absolutePath, directoryOf, homeOf } from './paths.ts';
+import {
+  type Conflict,
+  type Definition,
+  resolveEnvFiles,
+  type StoredReach,
+} from './variable-list.ts';
 
 /** What the `env_file` of a service has supplied. All files have absolute paths. */
 export type EnvFileUse = Readonly<{

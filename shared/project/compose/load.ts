@@ -1,7 +1,6 @@
 import { isRemoteContext } from '../../docker/build-context.ts';
 import { isShoalError, messageOf, ShoalError } from '../../errors.ts';
 import { parseJson } from '../../json/fields.ts';
-import type { StoredReach } from '../values/resolve.ts';
 import { canonicalService } from './canonical.ts';
 import { check, type Note, noteText, once } from './check.ts';
 import { withServiceReferences } from './container-references.ts';
@@ -36,6 +35,7 @@ import { withValidServiceKeys } from './service-keys.ts';
 import { unappliedKeys } from './unapplied-keys.ts';
 import { type UnsetVariable, unsetHint } from './unset-variables.ts';
 import { unusedPoolNotes } from './unused-pools.ts';
+import type { StoredReach } from './variable-list.ts';
 import { withVolumesFrom } from './volumes-from.ts';
 import { withPosixBindSources } from './windows-binds.ts';
 

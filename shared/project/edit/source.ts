@@ -23,10 +23,10 @@ import {
 import { absolutePath, isWindowsPath } from '../compose/paths.ts';
 import { activeProfiles } from '../compose/profiles.ts';
 import { SINGLE_NODE_KEY } from '../compose/single-node.ts';
+import { type Overrides, resolveVariables, type StoredReach } from '../compose/variable-list.ts';
 import { REPLICATE_KEY } from '../compose/x-replicate.ts';
 import type { Project } from '../resolve/client.ts';
 import { storedNameOf, VARIABLES_FILE } from '../values/names.ts';
-import { type Overrides, resolveVariables, type StoredReach } from '../values/resolve.ts';
 import { composeReferences, contentSources, envFileReferences } from './references.ts';
 
 export type Source = StackSourceJson;

@@ -103,8 +103,12 @@ test('every command that waits declares it, and has a scenario', (t) => {
   }
 });
 
+const OFFERS_APPLY = 'it waits only if a user accepts its offer, and "env apply" can be repeated';
 /** The commands that call `follow()` without declaring that they wait, and their reasons. */
 const UNLISTED = {
+  'commands/env-change.ts setValues': OFFERS_APPLY,
+  'commands/env-change.ts unsetValues': OFFERS_APPLY,
+  'commands/env-change.ts importValues': OFFERS_APPLY,
   'commands/provision.ts clusterInit': 'its server is the only manager',
 };
 
@@ -135,8 +139,8 @@ test('a command that reaches follow() declares that it waits', (t) => {
   t.true(commands.some(({ name }) => name === 'migrate'));
   const undeclared = commands.filter(({ text }) => !/^ +waits(With)?: /m.test(text));
   t.deepEqual(
-    undeclared.map(({ file, name }) => `${file} ${name}`),
-    Object.keys(UNLISTED),
+    undeclared.map(({ file, name }) => `${file} ${name}`).sort(),
+    Object.keys(UNLISTED).sort(),
   );
 });
 

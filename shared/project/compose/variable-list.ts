@@ -2,9 +2,9 @@
 // files that are not committed, stored values, and committed env files.
 
 import type { StringMap } from '../../docker/api/common.ts';
-import { atFile, parseDotenv } from '../compose/dotenv.ts';
-import { type Variables, valueIn } from '../compose/interpolate.ts';
-import type { Meaning } from '../compose/meaning.ts';
+import { atFile, parseDotenv } from './dotenv.ts';
+import { type Variables, valueIn } from './interpolate.ts';
+import type { Meaning } from './meaning.ts';
 
 /** The line of an env file that sets a variable. */
 export type Definition = Readonly<{ file: string; name: string; value: string }>;
