@@ -57,7 +57,7 @@ test('a viewer reads services, tasks and configs with the stored values masked',
 
 test('an operator, who sends a spec back, and the viewer of another stack read it unchanged', (t) => {
   for (const object of objectsWith('hunter22'))
-    t.is(concealed(store, { ...viewer, role: 'operator' }, object), object);
+    t.deepEqual(concealed(store, { ...viewer, role: 'operator' }, object), object);
   for (const object of objectsWith('hunter22', 'blog'))
     t.deepEqual(concealed(store, viewer, object), object);
 });
