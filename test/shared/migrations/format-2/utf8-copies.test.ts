@@ -7,10 +7,7 @@ import { secretUses } from '../../../../manager/api/control/secret-uses.ts';
 import { credentialsOf } from '../../../../manager/integrations/outbound/credentials.ts';
 import { apiTokenOf } from '../../../../manager/model/routes/dns-credentials.ts';
 import { secretData, textData } from '../../../../manager/model/secret-data.ts';
-import {
-  utf8FilesOf,
-  valuesActions,
-} from '../../../../manager/model/services/stack-values.ts';
+import { utf8FilesOf, valuesActions } from '../../../../manager/model/services/stack-values.ts';
 import { valueMasksOf } from '../../../../manager/model/services/value-masks.ts';
 import { itemOf } from '../../../../manager/nodes/dispatcher/item-of.ts';
 import { toStoreObject } from '../../../../manager/store/tables.ts';
