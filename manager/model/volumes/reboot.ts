@@ -29,6 +29,7 @@ export function staysThroughReboot(
   return (
     !isReplicatedService(service) ||
     pinnedIds.includes(service.id) ||
+    task.status?.hasFiles === true ||
     hasWrittenData(service, task, node)
   );
 }

@@ -150,6 +150,9 @@ export function explainMoves(
         entry.task = { ...task, ...stopFields({ code: 'node-outward-only' }) };
       else if (requested !== undefined)
         entry.task = { ...task, ...stopFields({ code: 'rebalanced', text: requested }) };
+      // A task can write its first file after the search that allowed its move. Only a drain lists the files that it deletes.
+      if (task.restartsInPlace && cause !== undefined && cause !== 'drain')
+        entry.task = { ...entry.task, wasGivenUp: true };
     }
   }
 }

@@ -512,8 +512,8 @@ export interface Task {
     | FailureMoves
     | undefined;
   /**
-   * Set if a task that restarts in place was stopped without a command, because its node was down or its volumes are
-   * on another node. The node then reports `has_files`.
+   * Set if a task that restarts in place was replaced on another node, and no command has listed its files. The node
+   * then reports `has_files`.
    */
   wasGivenUp?:
     | boolean

@@ -226,6 +226,21 @@ for (const mode of [replicas(1), GLOBAL]) {
   });
 }
 
+for (const hasFiles of [true, false])
+  test(`a planned reboot ${hasFiles ? 'keeps a task that has reported files' : 'has a moved task searched for files again'}`, async (t) => {
+    const { cluster, store, first, endRun } = await start(t);
+    const { id, nodeId } = first();
+    cluster.silence(nodeId, true);
+    await endRun(first(), FAILED, { hasFiles });
+    await cluster.changeNode(nodeId, (node) => ({
+      ...node,
+      maintenance: NodeMaintenance.fromPartial({ kind: 'reboot', phase: 'moving' }),
+    }));
+    await cluster.run(500);
+    const { desiredState, wasGivenUp = false } = store.get('task', id) as Task;
+    t.deepEqual([desiredState, wasGivenUp], hasFiles ? [RUNNING, false] : [SHUTDOWN, true]);
+  });
+
 async function afterShutdown(t: ExecutionContext, hasFiles: boolean) {
   const started = await start(t);
   const { cluster, first, report } = started;
