@@ -228,9 +228,14 @@ export class Session extends Client {
 
   async #during(request: Request, send: () => Promise<unknown>): Promise<void> {
     this.#request = request;
-    await send().finally(() => {
+    try {
+      await send();
       this.#request = undefined;
-    });
+    } catch (error) {
+      // The next leader can still commit the release.
+      if (!isShoalError(error, 'unknown-outcome')) this.#request = undefined;
+      throw error;
+    }
   }
 
   #readWarnings({ kind }: StoreObject): void {

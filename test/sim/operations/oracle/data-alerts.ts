@@ -99,7 +99,8 @@ export class DataAlerts implements Observer {
     const { store, hosts, lineage } = this.#world;
     if (!this.#canHaveData(holder, name)) return `${holder.id} has no data`;
     const { lastWrite = 0, movedTo = '' } = holder.disk.volumes.get(name) ?? {};
-    if (movedTo !== '') return 'the data has moved';
+    // The managers mark a copy as outdated when they find it empty, and end the problem just afterwards.
+    if (movedTo !== '' && lastWrite > 0) return 'the data has moved';
     const assigned = [...store.tasksOfService(subjectId)].map(({ nodeId }) => nodeId);
     const isLacking = hosts
       .filter(({ id, disk }) => assigned.includes(id) || disk.volumes.has(name))
