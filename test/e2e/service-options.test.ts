@@ -17,6 +17,8 @@ const CDI = {
 };
 const COMMON = { image: IMAGE, stop_grace_period: '0s' };
 const IDLE = { ...COMMON, command: 'sleep 100000', healthcheck: { disable: true } };
+/** The services of the second host whose network namespace Shoal does not create. */
+const WITHOUT_NAMESPACE = ['device', 'exporter'];
 const on = (host: string) => ({
   placement: { constraints: [`node.hostname==${host}`] },
   restart_policy: { delay: '0s' },
@@ -25,6 +27,7 @@ const on = (host: string) => ({
 let folder: string;
 let first: Host;
 let second: Host;
+let runsBeforeRestart: unknown[];
 
 async function deploy(stack: string, services: object, ...flags: string[]): Promise<string> {
   const file = join(folder, `${stack}.json`);
@@ -50,6 +53,10 @@ async function taskOf(service: string): Promise<TaskView> {
 
 const printed = async (service: string, script: string) =>
   (await cluster.execIn(await taskOf(service), 'sh -c', script)).stdout.trim();
+const runOf = async (service: string) => {
+  const { ID, Status } = await taskOf(service);
+  return [ID, Status.Restarts];
+};
 /** Returns the host name of the task that answers at the address, if any. */
 const page = async (from: Host, address: string) =>
   (await cluster.fetchFrom(from, `http://${address}${PAGE}`))?.split(' ')[2];
@@ -78,6 +85,7 @@ test.before(async () => {
     vpn: { ...IDLE, ports: ['8081:80'], deploy: on('h1') },
     client: { ...COMMON, network_mode: 'service:vpn', deploy: on('h1') },
     monitor: { ...IDLE, privileged: true, pid: 'host', network_mode: 'host', deploy: on('h1') },
+    exporter: { ...IDLE, network_mode: 'host', deploy: on('h2') },
     device: { ...IDLE, devices: ['/dev/full:/dev/disk0:r'], network_mode: 'none', gpus: 'all' },
     training: {
       ...IDLE,
@@ -137,6 +145,7 @@ test.serial(
     t.is(await page(first, `${first.address}:8080`), undefined);
     t.is(await page(second, '127.0.0.3:8080'), undefined);
     t.regex(await cluster.ok(second, 'ps --filter name=app_bridged'), /127\.0\.0\.2:8080->80\/tcp/);
+    runsBeforeRestart = await Promise.all(WITHOUT_NAMESPACE.map(runOf));
     await cluster.local('restart', '--host', second.name);
     t.deepEqual(await answers(), before);
   },
@@ -209,3 +218,10 @@ test.serial('a secret is a variable of the process and of execs, and is not on d
   t.not((await search('PASSWORD=/run/secrets/password')).stdout, '');
   t.is((await search('correct horse')).stdout, '');
 });
+
+test.serial(
+  "the restart of the daemon has kept the tasks with the host's network or none",
+  async (t) => {
+    t.deepEqual(await Promise.all(WITHOUT_NAMESPACE.map(runOf)), runsBeforeRestart);
+  },
+);

@@ -606,6 +606,6 @@ export class TaskManager {
 }
 
 function isOnDataPlane({ state, config }: Container): boolean {
-  if (config.networkOwnerId !== undefined) return false;
+  if (config.network.mode !== 'netns' || config.networkOwnerId !== undefined) return false;
   return !['exited', 'dead'].includes(state.status) && !hasOnlyNodeLocalNetworks(config);
 }

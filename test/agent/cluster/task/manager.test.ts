@@ -118,6 +118,33 @@ test('adopt() keeps the networks of every container that has not exited', async 
   t.deepEqual(adopted, ['created', 'running', 'paused']);
 });
 
+test("an adopted task with the host's network or without one is not on the data plane", async (t) => {
+  const runtime = new FakeRuntime();
+  const networks = [
+    { mode: 'host' },
+    { mode: 'none' },
+    { mode: 'netns', path: '', endpoints: [] },
+  ] as const;
+  for (const network of networks) {
+    const labels = { [TASK_ID_LABEL]: network.mode };
+    const config = containerConfig('true', { id: network.mode, labels, network });
+    runtime.put({ config, state: stateOf('running') });
+  }
+  const adopted = new Set<string>();
+  const adopt = async (tasks: readonly LocalTask[]) => {
+    for (const { taskId } of tasks) adopted.add(taskId);
+  };
+  const tasks = manager(runtime, { adopt });
+  await tasks.adopt();
+  const changes = networks.map(({ mode: id }): AssignmentChange => {
+    const value = taskFixture({ id, serviceId: 'web' });
+    return { key: `task/${id}`, item: { item: { $case: 'task', value } } };
+  });
+  tasks.assignments(Assignments.fromPartial({ complete: true, revision: 1, changes }));
+  await settle();
+  t.deepEqual([...adopted], ['netns']);
+});
+
 test('measured() returns only the tasks of services that are sampled', async (t) => {
   const tasks = manager(new FakeRuntime());
   await tasks.adopt();
