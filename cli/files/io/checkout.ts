@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { realpathSync } from 'node:fs';
-import { dirname, isAbsolute, join, relative, sep } from 'node:path';
+import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
 
 export type Checkout = Readonly<{
   /** The real path of the repository's root. */
@@ -17,7 +17,12 @@ export type Checkout = Readonly<{
  * A clone can belong to another user, as in a CI container. Git then refuses to read it, because its configuration can
  * name programs. These options allow the reading, and turn off the settings with which the commands below run one.
  */
-const OPTIONS = ['safe.directory=*', 'core.fsmonitor=false', 'protocol.allow=never'];
+const OPTIONS = ['safe.directory=*', 'core.fsmonitor=false'];
+/**
+ * A partial clone fetches missing objects, which runs the program that its remote names. Its configuration can override
+ * the option `protocol.allow`, but not this variable.
+ */
+const NO_TRANSPORTS = { GIT_ALLOW_PROTOCOL: 'none' };
 
 let downloaded: Checkout | undefined;
 
@@ -44,6 +49,18 @@ export function checkoutOf(directory: string): Checkout | undefined {
   return { root, commit, isCommitted };
 }
 
+/** Returns the root of the clone that contains a directory, or undefined outside a clone and without Git. */
+export function cloneRoot(directory: string): string | undefined {
+  return git(directory, 'rev-parse', '--show-toplevel')?.replace(/\r?\n$/, '');
+}
+
+/** Reports whether Git tracks an existing file. Returns undefined if the file is in no checkout. */
+export function isTracked(path: string): boolean | undefined {
+  // Git tracks a symbolic link by its own name, so only the directory is resolved.
+  const directory = realpathSync(dirname(path));
+  return checkoutOf(directory)?.isCommitted(join(directory, basename(path)));
+}
+
 function trackedPaths(root: string): Set<string> {
   const listed = git(root, 'ls-files', '-z', '--recurse-submodules');
   if (listed === undefined)
@@ -59,6 +76,7 @@ function git(cwd: string, ...args: string[]): string | undefined {
   try {
     return execFileSync('git', [...OPTIONS.flatMap((option) => ['-c', option]), ...args], {
       cwd,
+      env: { ...process.env, ...NO_TRANSPORTS },
       encoding: 'utf8',
       stdio: ['ignore', 'pipe', 'ignore'],
       timeout: 30_000,

@@ -1,6 +1,6 @@
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { cloneRoot } from '../../files/io/checkout.ts';
 import { defaultFiles } from '../../project/io/locate.ts';
 import type { ProjectFlags } from '../../project/project-flags.ts';
 
@@ -8,13 +8,13 @@ import type { ProjectFlags } from '../../project/project-flags.ts';
  * Returns the flags that select the followed project in the user's clone. `--path` is relative to the root of the repository, and
  * the files are relative to `--path`. The working directory can have another project, whose stack must not get the commits.
  */
-export async function localProjectFlags(
+export function localProjectFlags(
   flags: ProjectFlags,
   path: string | undefined,
   workingDirectory = resolve(),
-): Promise<ProjectFlags> {
+): ProjectFlags {
   if (!path || flags['project-directory'] !== undefined) return flags;
-  const root = await cloneRoot(workingDirectory);
+  const root = cloneRoot(workingDirectory);
   if (root === undefined) return flags;
   const directory = join(root, path);
   const inProject = (file: string) => join(directory, file);
@@ -26,13 +26,4 @@ export async function localProjectFlags(
     ...(files ? { 'compose-file': files } : { 'project-directory': directory }),
     ...(flags['env-file'] && { 'env-file': flags['env-file'].map(inProject) }),
   };
-}
-
-/** Resolves with undefined outside a clone and without Git. */
-function cloneRoot(cwd: string): Promise<string | undefined> {
-  return new Promise((done) => {
-    execFile('git', ['rev-parse', '--show-toplevel'], { cwd, timeout: 30_000 }, (error, stdout) =>
-      done(error ? undefined : stdout.replace(/\r?\n$/, '')),
-    );
-  });
 }

@@ -94,7 +94,7 @@ async function targetOf(
   sources: readonly GitSourceJson[],
 ): Promise<Target> {
   // Without a URL, --path can correct the directory of the stack that is followed already.
-  const given = url === undefined ? flags : await localProjectFlags(flags, flags.path);
+  const given = url === undefined ? flags : localProjectFlags(flags, flags.path);
   const { environment, ...plain } = given;
   const isOutside = environment !== undefined && (await projectNames(plain)) === undefined;
   const local = isOutside ? plain : given;

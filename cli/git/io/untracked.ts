@@ -1,8 +1,8 @@
-import { execFile } from 'node:child_process';
-import { dirname, relative, resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { storedNameOf } from '../../../shared/project/values/names.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { isTracked } from '../../files/io/checkout.ts';
 import { warn } from '../../output/io/output.ts';
 import { importInputs, inputsOf } from '../../project/io/import-values.ts';
 import { projectWithValues } from '../../project/io/project-values.ts';
@@ -48,17 +48,6 @@ async function untrackedInputs(engine: Engine, stack: string, flags: ProjectFlag
     flags: { ...flags, stack },
     rest: [],
   });
-  const inputs = inputsOf(project);
-  const states = await Promise.all(inputs.map(isUntracked));
-  return { project, untracked: inputs.filter((_, index) => states[index]) };
-}
-
-/** Resolves with false outside a clone and without Git, because the content of the repository is unknown then. */
-function isUntracked(path: string): Promise<boolean> {
-  return new Promise((done) => {
-    const args = ['ls-files', '--error-unmatch', '--', path];
-    execFile('git', args, { cwd: dirname(path), timeout: 30_000 }, (error) =>
-      done(error?.code === 1),
-    );
-  });
+  // Outside a clone and without Git, the content of the repository is unknown.
+  return { project, untracked: inputsOf(project).filter((path) => isTracked(path) === false) };
 }

@@ -1,5 +1,3 @@
-import { realpathSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
 import type { Node } from '../../../shared/project/compose/node.ts';
 import type { Overrides } from '../../../shared/project/compose/variable-list.ts';
 import {
@@ -10,7 +8,7 @@ import {
 import { randomValue } from '../../../shared/project/values/io/random-value.ts';
 import { isLegacy, type StoredValues } from '../../../shared/project/values/stored.ts';
 import { declaredFormats } from '../../../shared/project/values/x-generate.ts';
-import { checkoutOf } from '../../files/io/checkout.ts';
+import { isTracked } from '../../files/io/checkout.ts';
 import { type EnvFileSelection, variablesIn } from './variables.ts';
 
 export type StoredInputs = Readonly<{
@@ -34,7 +32,7 @@ export function withStoredVariables(
   const isPreferred = (path: string, name: string) => {
     if (isCheckout) return false;
     if (isLegacy(stored, name)) return true;
-    if (!committed.has(path)) committed.set(path, isCommitted(path));
+    if (!committed.has(path)) committed.set(path, isTracked(path) ?? false);
     return !committed.get(path);
   };
   const formats = declaredFormats(roots);
@@ -55,10 +53,4 @@ export function withStoredVariables(
   const generation = planGeneration(formats, supplied, stored, randomValue);
   const values = withPending(stored, generation);
   return { generation, values, selection: selectionOf(values), overrides, isPreferred };
-}
-
-/** Git tracks a symbolic link by its own name, so only the directory is resolved. */
-function isCommitted(path: string): boolean {
-  const directory = realpathSync(dirname(path));
-  return checkoutOf(directory)?.isCommitted(join(directory, basename(path))) ?? false;
 }
