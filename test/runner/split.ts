@@ -31,6 +31,8 @@ export const NIGHTLY = [
   'test/e2e/rotation.test.ts',
   // git.test.ts, and the simulation in test/manager/operations/git.
   'test/e2e/git-shop.test.ts',
+  // git.test.ts, upgrade.test.ts, and the values of 0.7.0 in test/cli/project/env-apply.test.ts.
+  'test/e2e/upgrade-git.test.ts',
   // tutorial.test.ts, failures.test.ts, which deploys the shop, django.test.ts, and test/docs.
   'test/e2e/examples.test.ts',
   // The visitors in django.test.ts, and gap.sim.test.ts.

@@ -74,6 +74,8 @@ export class GitSite {
   /** The host that receives the commands. */
   manager!: Host;
   server!: Host;
+  /** The directory of a release whose client runs the commands, instead of the current one. */
+  clientRoot: string | undefined;
   #ssh: SshFixture | undefined;
   #sshd: Sshd | undefined;
   #https: ChildProcess | undefined;
@@ -88,7 +90,8 @@ export class GitSite {
     });
   }
 
-  async up(): Promise<void> {
+  /** `more` has additional arguments for `local-cluster up`. */
+  async up(...more: string[]): Promise<void> {
     const { cluster, directory } = this;
     writeFileSync(join(directory, 'ca.crt'), '');
     const [settings, registry] = [join(directory, 'daemon.json'), join(directory, 'registry.yml')];
@@ -97,7 +100,7 @@ export class GitSite {
     writeFileSync(registry, JSON.stringify({ version: '0.1', storage, http: { addr: MIRROR } }));
     mkdirSync(join(STATE, cluster.name), { recursive: true });
     writeFileSync(join(STATE, cluster.name, 'shoald.args'), `--config-file\n${settings}\n`);
-    await cluster.up(3, 3);
+    await cluster.up(3, 3, ...more);
     const mirror = [testProgram('docker-registry'), 'serve', registry];
     this.#mirrors = cluster.hosts.map((host) =>
       spawn('nsenter', [this.#networkOf(host), ...mirror], { stdio: 'ignore' }),
@@ -176,7 +179,8 @@ export class GitSite {
   #commandLine(args: readonly string[]): string[] {
     const bundle = process.env.SHOAL_TEST_CLI;
     const client = bundle ? [process.execPath, bundle] : [SHOAL];
-    return [...client, '-H', `unix://${this.manager.socket}`, ...args];
+    const released = this.clientRoot && [join(this.clientRoot, 'deploy/shoal')];
+    return [...(released || client), '-H', `unix://${this.manager.socket}`, ...args];
   }
 
   /** Runs the client in `directory`. Its output has both streams. */
