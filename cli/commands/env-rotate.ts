@@ -9,7 +9,7 @@ import { APPLY_FLAGS, applyOptions } from './env-apply.ts';
 export const rotateVariable = command({
   name: 'rotate',
   about:
-    'Replace a stored variable with a new random value, and release the running version with it. If the variable is the password of PostgreSQL, MariaDB or MySQL, the database gets the new password first',
+    'Replace a variable with a new random value, and release the running version with it. If the variable is the password of PostgreSQL, MariaDB or MySQL, the database gets the new password first',
   takes: 'NAME',
   flags: APPLY_FLAGS,
   waits: true,

@@ -20,6 +20,7 @@ import type { Engine } from '../engine/io/engine.ts';
 import { useRegistryLogins } from '../image/io/use-logins.ts';
 import { printLine, warn } from '../output/io/output.ts';
 import { type Consent, refusalError, reviewPlan } from './ask/review.ts';
+import { withoutPasswordChanges } from './passwords/findings.ts';
 import { type FollowOptions, followRelease } from './release/follow.ts';
 import { startDeployment } from './release/start.ts';
 import { report } from './report/report.ts';
@@ -29,8 +30,8 @@ export type ApplyOptions = FollowOptions &
   Pick<ReleaseRequest, 'note' | 'atomic' | 'allowDowntime' | 'allowSharedVolumes'> &
   Readonly<{
     consent: Consent;
-    /** Returns the findings that the user has to see. It can throw to refuse the release. */
-    review?: (findings: readonly Finding[]) => readonly Finding[];
+    /** Can throw to refuse the release. */
+    review?: (findings: readonly Finding[]) => void;
     /** Called when the plan is accepted, directly before the release is submitted. */
     onAccepted?: () => Promise<void>;
   }>;
@@ -39,6 +40,8 @@ export type PreparedValues = Readonly<{
   edit: PreparedEdit;
   /** The names of the values that the edit applies. */
   pending: readonly string[];
+  /** Whether one of these values is rotated, so that the leader changes it in a database too. */
+  isRotation: boolean;
   /** A warning for each changed value that the edit cannot apply, and for each stored value that stays overridden. */
   warnings: readonly string[];
 }>;
@@ -82,13 +85,15 @@ export async function prepareValues(
       `the last deployment has overridden the stored ${overridden.join(', ')}, and the services keep its values`,
     ...edit.unsetVariables.map((name) => `the variable ${name} is not set, so it is empty`),
   ];
-  return { edit, pending: named('pending'), warnings: warnings.filter((one) => one !== false) };
+  const pending = named('pending');
+  const isRotation = pending.some((name) => values.Rotated?.includes(name));
+  return { edit, pending, isRotation, warnings: warnings.filter((one) => one !== false) };
 }
 
 /** Shows the plan of prepared values, releases them, and reports the result. Throws if the release is refused or fails. */
 export async function releaseValues(
   engine: Engine,
-  { edit, pending, warnings }: PreparedValues,
+  { edit, pending, isRotation, warnings }: PreparedValues,
   options: ApplyOptions,
 ): Promise<void> {
   const { stack } = edit;
@@ -99,7 +104,8 @@ export async function releaseValues(
   if (pending.length === 0 && !edit.steps.some(changesService))
     return printLine(`Stack ${stack} has no pending values that change a service`);
   const { refusals, warnings: shownWarnings, ...plan } = await reviewEdit(engine, edit, keepData);
-  const findings = options.review?.(plan.findings) ?? plan.findings;
+  const findings = isRotation ? withoutPasswordChanges(plan.findings) : plan.findings;
+  options.review?.(findings);
   const review = { stack, findings, isBrief: !options.reporting.isVerbose };
   if (refusals.length > 0) throw refusalError(engine, review, consent, refusals);
   for (const warning of shownWarnings) warn(warning);

@@ -9534,6 +9534,11 @@ components:
           type: array
           items:
             type: string
+        Rotated:
+          description: The variables that `shoal env rotate` has changed. Absent if there are none.
+          type: array
+          items:
+            type: string
         History:
           description: Absent until all managers support `shoal env rotate`.
           $ref: '#/components/schemas/ValueHistory'

@@ -312,12 +312,14 @@ test.serial('a clone of the commit changes nothing, and its branch becomes stagi
     user: "1000"
     command: [sh, -c, "date >>/data/log && touch /data/new /missing/new && exec sleep 1d"]
     environment: [SHOAL_COMMIT]
+    env_file: .env
     volumes: [./data:/data, ./missing:/missing]
     stop_grace_period: 0s
     deploy: {update_config: {monitor: 1s}}
 `,
     'web/Dockerfile': `FROM ${IMAGE}\nARG SHOAL_COMMIT\nRUN echo $SHOAL_COMMIT >/commit\n`,
     'data/log': 'opened\n',
+    '.env': 'SITE=example.com\nLINK=https://$SITE/\n',
   });
   const hash = await blog.git('rev-parse', 'HEAD');
   const inClone = async (...args: string[]) => {
@@ -338,10 +340,13 @@ test.serial('a clone of the commit changes nothing, and its branch becomes stagi
   t.is(await inClone('exec', 'web', 'sh', '-c', script), `${hash}\n${hash}\nnew\n`);
 
   await blog.git('push', blog.bare, 'HEAD:refs/heads/staging');
+  await inClone('env', 'set', '--stack', 'blog-staging', 'SITE=staging.example.com');
   const args = ['git', 'follow', url, '--branch', 'staging'];
   const { code, text } = await site.shoalAgreeing(blog.clone, args, async () => undefined);
   t.is(code, 0, text);
-  t.regex(text, /as the environment staging.*Stack blog-staging runs commit/s);
+  t.regex(text, /as the environment staging.*lacks LINK.*Stack blog-staging runs commit/s);
+  const inStaging = ['exec', '--environment', 'staging', 'web', 'sh', '-c', 'echo $LINK'];
+  t.is(await inClone(...inStaging), 'https://staging.example.com/\n');
   t.is((await site.source('blog')).Settings.Branch, 'main');
   await inClone('stack', 'rm', 'blog', 'blog-staging');
 });

@@ -1,10 +1,18 @@
-import { relative, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
-import { storedNameOf } from '../../../shared/project/values/names.ts';
+import { withPending } from '../../../shared/project/values/generation.ts';
+import { storedNameOf, VARIABLES_FILE } from '../../../shared/project/values/names.ts';
+import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
 import { isTracked } from '../../files/io/checkout.ts';
 import { warn } from '../../output/io/output.ts';
-import { importInputs, inputsOf } from '../../project/io/import-values.ts';
+import {
+  importInputs,
+  inputsOf,
+  storeValues,
+  variablesToImport,
+} from '../../project/io/import-values.ts';
+import { omittedVariables } from '../../project/io/omitted-variables.ts';
 import { projectWithValues } from '../../project/io/project-values.ts';
 import { projectNames } from '../../project/io/selected-project.ts';
 import type { ProjectFlags } from '../../project/project-flags.ts';
@@ -19,6 +27,7 @@ export async function offerImport(
   stack: string,
   flags: ProjectFlags,
 ): Promise<string[]> {
+  if (flags.environment !== undefined) await offerCopy(engine, stack, flags);
   const found = await untrackedInputs(engine, stack, flags).catch((error: unknown) => {
     warn(`cannot check which files of this project the repository lacks: ${messageOf(error)}`);
     return undefined;
@@ -41,13 +50,44 @@ export async function offerImport(
   return (flags['env-file'] ?? []).filter((file) => untracked.includes(resolve(file)));
 }
 
+/** Offers to start an environment that has no env file with the variables of `.env`. Its stored values stay. */
+async function offerCopy(engine: Engine, stack: string, flags: ProjectFlags): Promise<void> {
+  // `untrackedInputs` reports the error.
+  const copy = await omittedCopy(engine, stack, flags).catch(() => undefined);
+  if (copy === undefined) return;
+  const { stored, Variables } = copy;
+  const question = `Environment ${flags.environment} does not read .env, and lacks ${Object.keys(Variables).join(', ')}. Store a copy of these variables in stack ${stack}, including any credentials of production?`;
+  if (await confirmOnTerminal(printable(question)))
+    await storeValues(engine, stack, stored, { Variables, Imported: [VARIABLES_FILE] });
+}
+
+async function omittedCopy(engine: Engine, stack: string, flags: ProjectFlags) {
+  const project = await localProject(engine, stack, flags);
+  if (project === undefined) return undefined;
+  const { directory, stored, generation } = project;
+  const names = omittedVariables(directory, flags.environment, withPending(stored, generation));
+  if (names.length === 0) return undefined;
+  const given = { ...stored.Variables, ...generation.pending };
+  const all = await variablesToImport(join(directory, VARIABLES_FILE), given);
+  const Variables = Object.fromEntries(
+    Object.entries(all).filter(([name]) => names.includes(name)),
+  );
+  // A copy that refers to a generated variable is valid only with the value that was drawn for it.
+  const needed = Object.entries(generation.drawn).filter(([, drawn]) =>
+    Object.values(Variables).some((value) => value.includes(drawn)),
+  );
+  return { stored, Variables: { ...Variables, ...Object.fromEntries(needed) } };
+}
+
 /** Returns undefined outside a project. */
-async function untrackedInputs(engine: Engine, stack: string, flags: ProjectFlags) {
+async function localProject(engine: Engine, stack: string, flags: ProjectFlags) {
   if ((await projectNames(flags)) === undefined) return undefined;
-  const { source: project } = await projectWithValues(engine, {
-    flags: { ...flags, stack },
-    rest: [],
-  });
+  return (await projectWithValues(engine, { flags: { ...flags, stack }, rest: [] })).source;
+}
+
+async function untrackedInputs(engine: Engine, stack: string, flags: ProjectFlags) {
+  const project = await localProject(engine, stack, flags);
+  if (project === undefined) return undefined;
   // Outside a clone and without Git, the content of the repository is unknown.
   return { project, untracked: inputsOf(project).filter((path) => isTracked(path) === false) };
 }

@@ -6,6 +6,7 @@ import type { StackValuesChangeJson } from '../../../shared/docker/api/stack-val
 import { loginKey } from '../../../shared/docker/login.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { atFile, parseDotenv } from '../../../shared/project/compose/dotenv.ts';
+import type { Variables } from '../../../shared/project/compose/interpolate.ts';
 import { ALL_COMPOSE } from '../../../shared/project/compose/meaning.ts';
 import { Entry } from '../../../shared/project/compose/reader.ts';
 import { referencesOf } from '../../../shared/project/edit/source.ts';
@@ -14,6 +15,7 @@ import {
   storedNameOf,
   VARIABLES_FILE,
 } from '../../../shared/project/values/names.ts';
+import { withPassword } from '../../../shared/project/values/repeated-passwords.ts';
 import {
   changeValues,
   readValues,
@@ -22,10 +24,11 @@ import {
 import { readTextFile } from '../../../shared/text/io/text-file.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { isTracked } from '../../files/io/checkout.ts';
 import { bytesIn } from '../../files/io/input-file.ts';
 import { localLogin } from '../../image/io/registry-logins.ts';
 import { printLine, warn } from '../../output/io/output.ts';
-import { confirm } from '../../terminal/io/confirm.ts';
+import { confirm, confirmOnTerminal } from '../../terminal/io/confirm.ts';
 import type { ProjectFiles } from './read-project.ts';
 
 type Consent = Readonly<{ isConfirmed?: boolean | undefined }>;
@@ -102,6 +105,7 @@ export async function importInputs(
   const Imported: string[] = [];
   /** The copies that version 0.7.0 has stored besides the variables. */
   const Unset: string[] = [];
+  let hasKept = false;
   for (const given of paths) {
     const path = resolve(given);
     const name = storedNameOf(project?.directory ?? resolve(), path);
@@ -116,22 +120,49 @@ export async function importInputs(
     if (isFile) Files[name] = Buffer.from(bytesIn(path)).toString('base64');
     else if (Object.hasOwn(stored.Files, name) && stored.Imported.includes(name)) Unset.push(name);
     if (!isList) continue;
-    Object.assign(Variables, await variablesToImport(given, { ...stored.Variables, ...Variables }));
+    const earlier = { ...stored.Variables, ...Variables };
+    const found = await variablesToImport(given, process.env, earlier);
+    const kept = consent.isConfirmed ? [] : await keptVariables(given, found, stored);
+    for (const [key, value] of Object.entries(found))
+      if (!kept.includes(key)) Variables[key] = value;
+    hasKept ||= kept.length > 0;
     if (given !== '-') Imported.push(name);
   }
-  if (Object.keys({ ...Variables, ...Files }).length === 0)
+  // An empty value is a placeholder for a generated one.
+  for (const name of [...stored.Generated, ...Object.keys(project?.generation.values ?? {})])
+    if (Variables[name] === '') delete Variables[name];
+  if (Object.keys({ ...Variables, ...Files }).length === 0 && !hasKept)
     throw new Error(`${paths.join(', ')} has no variables, so nothing was stored`);
   await storeValues(engine, stack, stored, { Variables, Files, Imported, Unset }, consent);
 }
 
-async function variablesToImport(
+/** Returns the stored variables that a file does not replace. A committed file often has placeholders, so it needs consent. */
+async function keptVariables(
   path: string,
-  earlier: Readonly<Record<string, string>>,
+  found: Readonly<Record<string, string>>,
+  { Variables }: StoredValues,
+): Promise<string[]> {
+  const differing = Object.keys(found).filter(
+    (name) => Object.hasOwn(Variables, name) && Variables[name] !== found[name],
+  );
+  if (differing.length === 0 || path === '-' || !isTracked(resolve(path))) return [];
+  const names = differing.join(', ');
+  const question = `Replace the stored ${names} with the committed values in ${path}?`;
+  if (await confirmOnTerminal(printable(question))) return [];
+  warn(printable(`keeping the stored ${names}, because ${path} is committed. --yes replaces them`));
+  return differing;
+}
+
+/** Returns the variables of an env file. A reference uses `given`, then the file's own lines, and then `earlier`. */
+export async function variablesToImport(
+  path: string,
+  given: Variables,
+  earlier: Variables = {},
 ): Promise<Record<string, string>> {
   const { text } = await readTextFile(path);
   const unsetLines: number[] = [];
   const onUnset = (_: string, line: number) => unsetLines.push(line);
-  const found = atFile(path, () => parseDotenv(text, process.env, { earlier, onUnset }));
+  const found = atFile(path, () => parseDotenv(text, given, { earlier, onUnset }));
   if (unsetLines.length > 0)
     throw new Error(
       `${path}, line ${unsetLines[0]}: the value has a "$" with the name of a variable that is not set, so nothing was stored. Set that variable first, or put the value in single quotes to keep it as written`,
@@ -164,7 +195,7 @@ export async function importLogins(
   await storeValues(engine, stack, await readValues(engine, stack), { Logins });
 }
 
-/** Applies a change, and prints its names. It asks first if the change discards the value of a generated variable. */
+/** Applies a change, and prints its names. It asks first if the change discards a generated or rotated value. */
 export async function storeValues(
   engine: Engine,
   stack: string,
@@ -174,14 +205,18 @@ export async function storeValues(
 ): Promise<void> {
   if (stored.Obstacle !== undefined) throw new Error(stored.Obstacle);
   const { Variables = {}, Files = {}, Logins = {}, Unset = [] } = change;
-  const lost = stored.Generated.filter(
+  const { Generated, Rotated = [] } = stored;
+  const lost = [...new Set([...Generated, ...Rotated])].filter(
     (name) =>
       Unset.includes(name) ||
       (Object.hasOwn(Variables, name) && Variables[name] !== stored.Variables[name]),
   );
   if (lost.length > 0 && !isConfirmed) {
+    const effect = lost.every((name) => Rotated.includes(name))
+      ? "It has been rotated, so a database's password also changes with the next release"
+      : 'A database does not change its password with the variable, but "shoal env rotate" changes both';
     warn(
-      `this discards the current value of ${lost.join(', ')}, which the data of stack ${stack} can need. A database does not change its password with the variable`,
+      `this discards the current value of ${lost.join(', ')}, which the data of stack ${stack} can need. ${effect}`,
     );
     if (!(await confirm('Continue?', '--yes'))) throw new Error('nothing was changed');
   }
@@ -194,4 +229,12 @@ export async function storeValues(
   report('Stored the content of', Object.keys(Files));
   report('Stored the login for', Object.keys(Logins));
   report('Removed', Unset, 'from');
+  const after = Object.fromEntries(
+    Object.entries({ ...stored.Variables, ...Variables }).filter(([name]) => !Unset.includes(name)),
+  );
+  for (const name of new Set(stored.History?.Accounts.flatMap((one) => one.Variables))) {
+    const [earlier = '', next = earlier] = [stored.Variables[name], Variables[name]];
+    const others = Object.keys(withPassword(after, earlier, next)).join(', ');
+    if (others !== '') warn(printable(`the earlier value of ${name} is still in ${others}`));
+  }
 }

@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { ShoalError } from '../../../shared/errors.ts';
 import type { Note } from '../../../shared/project/compose/check.ts';
 import type { Variables } from '../../../shared/project/compose/interpolate.ts';
 import { loadCompose } from '../../../shared/project/compose/load.ts';
@@ -41,6 +40,7 @@ import {
   requireKnown,
   yaml,
 } from './locate.ts';
+import { omittedError, omittedVariables } from './omitted-variables.ts';
 import { overriddenNotes } from './overridden-inputs.ts';
 import { withStoredVariables } from './stored-variables.ts';
 import { variablesFiles, variablesIn } from './variables.ts';
@@ -176,13 +176,20 @@ export async function readProject(
     return text;
   };
   const listed = Object.keys(listedVariables(values));
+  // An `env_file: .env` must not pass the default variables to an environment.
   const actualPath = (path: string) =>
-    inEnvironment(path, own.directory, environment, (each) => listed.length > 0 || exists(each));
+    environment !== undefined && resolve(path) === join(own.directory, VARIABLES_FILE)
+      ? join(own.directory, variablesFile)
+      : path;
   const otherText = (path: string) => {
     const actual = actualPath(path);
     noteRead(actual);
     if (exists(actual)) return recorded(otherFiles, path, actual);
     if (listed.length === 0 && isListFile(path)) onMissing?.(ANY_VARIABLE);
+    if (environment === undefined || actual === path || !existsSync(path)) return undefined;
+    const omitted = omittedVariables(own.directory, environment, values);
+    for (const name of omitted) onMissing?.(name);
+    if (listed.length === 0 || omitted.length > 0) throw omittedError(environment, omitted);
     return undefined;
   };
   const reach: StoredReach = {
@@ -293,20 +300,4 @@ export async function readEnvironments(
 ): Promise<string[]> {
   const paths = given.length > 0 ? given : defaultFiles(directory).slice(0, 1);
   return paths.length === 0 ? [] : environmentsOf(await parsed(paths, directory));
-}
-
-/** Returns the file that is read for `path`. An `env_file: .env` must not pass the default variables to an environment. */
-function inEnvironment(
-  path: string,
-  directory: string,
-  environment: string | undefined,
-  isAvailable: (path: string) => boolean,
-): string {
-  if (environment === undefined || resolve(path) !== join(directory, '.env')) return path;
-  const own = join(directory, variablesFileOf(environment));
-  if (isAvailable(own) || !existsSync(path)) return own;
-  throw new ShoalError(
-    'invalid-argument',
-    `the Compose files read .env, which ${variablesFileOf(environment)} replaces in environment ${environment}: create that file`,
-  );
 }

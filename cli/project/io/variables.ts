@@ -57,7 +57,7 @@ export function variablesFiles(
 }
 
 /** A directory named `.env` is usually a Python environment. */
-function isFile(path: string): boolean {
+export function isFile(path: string): boolean {
   noteRead(path);
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === false;
 }

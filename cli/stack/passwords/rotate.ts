@@ -1,12 +1,17 @@
 // `shoal env rotate` stores a new value, and releases it. The leader changes a database's password as part of that release.
 
+import type { StringMap } from '../../../shared/docker/api/common.ts';
+import { valueIn } from '../../../shared/project/compose/interpolate.ts';
 import { readDeployed } from '../../../shared/project/edit/deployed.ts';
+import type { PreparedEdit } from '../../../shared/project/edit/prepare-edit.ts';
 import { formatsOf } from '../../../shared/project/edit/stored-values.ts';
 import { runningSource } from '../../../shared/project/edit/value-changes.ts';
+import { validVariables } from '../../../shared/project/edit/variables.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { changesService } from '../../../shared/project/steps/release.ts';
 import { noteOf } from '../../../shared/project/steps/release-limits.ts';
 import { randomValue } from '../../../shared/project/values/io/random-value.ts';
+import { withPassword } from '../../../shared/project/values/repeated-passwords.ts';
 import {
   changeValues,
   readValues,
@@ -21,8 +26,7 @@ import { confirm } from '../../terminal/io/confirm.ts';
 import { type ApplyOptions, prepareValues, releaseValues } from '../apply-values.ts';
 import { accountText, reportAccounts, settledAccounts } from './accounts.ts';
 
-/** The variables of the first start whose change the leader applies to an existing database. */
-const CHANGED_BY_LEADER = /^(POSTGRES_|(MYSQL|MARIADB)_(ROOT_)?)PASSWORD(_FILE)?$/;
+type Rotation = Readonly<{ name: string; earlier: string; value: string }>;
 
 export async function rotateValue(
   engine: Engine,
@@ -31,50 +35,93 @@ export async function rotateValue(
   options: ApplyOptions,
 ): Promise<void> {
   const stored = await readValues(engine, stack);
-  const earlier = rotatedValue(stored, stack, name);
+  if (stored.Obstacle !== undefined) throw new Error(stored.Obstacle);
+  if (stored.History === undefined)
+    throw new Error('cannot rotate a value until all managers run Shoal 0.8.0: upgrade them');
   const source = runningSource(await readDeployed(engine, stack));
-  const value = randomValue(formatsOf(source).get(name) ?? DEFAULT_FORMAT);
-  const prepared = await prepareValues(engine, stack, {
-    ...stored,
-    Variables: { ...stored.Variables, [name]: value },
-    Legacy: (stored.Legacy ?? []).filter((other) => other !== name),
-  });
-  const isDatabase = stored.History?.Accounts.some(({ Variables }) => Variables.includes(name));
+  const format = formatsOf(source).get(name) ?? DEFAULT_FORMAT;
+  const subject = { stack, name, value: randomValue(format) };
+  if (Object.hasOwn(stored.Variables, name)) return rotateStored(engine, stored, subject, options);
+  const earlier = valueIn(validVariables(source) ?? {}, name);
+  if (earlier === undefined)
+    throw new Error(
+      printable(
+        `stack ${stack} has no variable ${name}: see "shoal env". If only a secret or a service's env file has it, store its current value with "shoal env set ${name}" first`,
+      ),
+    );
+  // The leader recognizes a database's password, and logs in, only with values that are or were stored.
+  await changeValues(engine, stack, { Variables: { [name]: earlier }, IfAbsent: true });
+  try {
+    await rotateStored(engine, await readValues(engine, stack), subject, options);
+  } catch (error) {
+    const present = await readValues(engine, stack).catch(() => undefined);
+    if (present?.Variables[name] === earlier && !present.Rotated?.includes(name))
+      await changeValues(engine, stack, { Unset: [name] });
+    throw error;
+  }
+}
+
+async function rotateStored(
+  engine: Engine,
+  stored: StoredValues,
+  { stack, name, value }: Readonly<{ stack: string; name: string; value: string }>,
+  options: ApplyOptions,
+): Promise<void> {
+  const rotation = { name, earlier: stored.Variables[name] ?? '', value };
+  const isDatabase = stored.History?.Accounts.some((one) => one.Variables.includes(name));
   if (!isDatabase && !stored.Generated.includes(name) && !options.consent.yes) {
     warn(
       `Shoal has not generated ${name}. If another system has issued it, a random value will not work there`,
     );
     if (!(await confirm(`Replace ${name}?`, '--yes'))) throw new Error('nothing was changed');
   }
+  const repetitions = await chosenRepetitions(stored, rotation, options.consent.yes);
+  const Variables = { [name]: value, ...repetitions };
+  const names = Object.keys(Variables);
+  const Rotated = names.filter((one) => Variables[one] === value);
+  const prepared = await prepareValues(engine, stack, {
+    ...stored,
+    Variables: { ...stored.Variables, ...Variables },
+    Legacy: (stored.Legacy ?? []).filter((other) => !names.includes(other)),
+    Rotated: [...(stored.Rotated ?? []), ...Rotated],
+  });
+  const left = leftRepetitions(prepared.edit, stored, rotation);
+  for (const message of left) warn(printable(message));
+  if (left.length > 0 && !options.consent.yes && !(await confirm('Rotate anyway?', '--yes')))
+    throw new Error('nothing was changed');
   let isStored = false;
   const store = async () => {
-    if ((await readValues(engine, stack)).Variables[name] !== earlier)
-      throw new Error(`${name} has got another value in the meantime, so nothing was changed`);
-    await changeValues(engine, stack, { Variables: { [name]: value }, Rotated: [name] });
+    const present = (await readValues(engine, stack)).Variables;
+    const taken = names.find((one) => present[one] !== stored.Variables[one]);
+    if (taken !== undefined)
+      throw new Error(`${taken} has got another value in the meantime, so nothing was changed`);
+    await changeValues(engine, stack, { Variables, Rotated });
     isStored = true;
-    printLine(`Stored a new value of ${name} in stack ${stack}`);
+    printLine(printable(`Stored a new value of ${names.join(', ')} in stack ${stack}`));
   };
-  if (!prepared.pending.includes(name) || !prepared.edit.steps.some(changesService)) {
+  const isPending = prepared.pending.some((one) => names.includes(one));
+  if (!isPending || !prepared.edit.steps.some(changesService)) {
     await store();
     for (const warning of prepared.warnings) warn(printable(warning));
     return printLine('No service was updated. The next deployment applies the value');
   }
-  const others = prepared.pending.filter((other) => other !== name);
+  const others = prepared.pending.filter((other) => !names.includes(other));
   if (others.length > 0)
     warn(printable(`the release also applies the pending ${others.join(', ')}`));
   try {
     await releaseValues(engine, prepared, {
       ...options,
       note: options.note ?? noteOf(`Rotate ${name}`),
-      review: (findings) => findings.filter((one) => !isApplied(one, name)),
+      review: (findings) => requireApplied(findings, name),
       onAccepted: store,
     });
   } catch (error) {
     // The leader continues a release that this client no longer follows.
     if (!isStored || options.signal.aborted || error instanceof OutageError) throw error;
     const accounts = await settledAccounts(engine, stack, () => true, options.signal);
-    if (isDatabase && !accounts.some(({ Variables }) => Variables.includes(name))) {
-      await changeValues(engine, stack, { Variables: { [name]: earlier } });
+    if (isDatabase && !accounts.some((one) => one.Variables.includes(name))) {
+      const entries = names.map((one) => [one, stored.Variables[one]]);
+      await changeValues(engine, stack, { Variables: Object.fromEntries(entries) });
       warn(`the rotation was undone: ${name} has its earlier value`);
       for (const one of accounts.filter(({ State }) => State === 'pending'))
         warn(printable(`Shoal keeps trying to give ${accountText(one)} the earlier password`));
@@ -85,33 +132,54 @@ export async function rotateValue(
   const accounts = await settledAccounts(
     engine,
     stack,
-    ({ Variables }) => Variables.includes(name),
+    (one) => one.Variables.includes(name),
     options.signal,
   );
   const problems = reportAccounts(accounts);
   if (problems.length > 0) throw new Error(problems.join('\n'));
 }
 
-/** Returns the present value of a variable. Throws if it cannot be rotated. */
-function rotatedValue({ Variables, Obstacle, History }: StoredValues, stack: string, name: string) {
-  if (Obstacle !== undefined) throw new Error(Obstacle);
-  if (History === undefined)
-    throw new Error('cannot rotate a value until all managers run Shoal 0.8.0: upgrade them');
-  const value = Object.hasOwn(Variables, name) ? Variables[name] : undefined;
-  if (value !== undefined) return value;
-  throw new Error(
-    `stack ${stack} has no stored variable ${name}: see "shoal env". If it is in an env file, store it with "shoal env import .env" first`,
-  );
+/** Returns the other stored variables that the user wants to get the new value too, with that value. */
+async function chosenRepetitions(
+  { Variables }: StoredValues,
+  { name, earlier, value }: Rotation,
+  isConfirmed = false,
+): Promise<StringMap> {
+  const chosen: Record<string, string> = {};
+  for (const [other, next] of Object.entries(withPassword(Variables, earlier, value))) {
+    if (other === name) continue;
+    const statement = printable(`${other} also has the current value of ${name}`);
+    if (!isConfirmed) warn(statement);
+    if (isConfirmed || (await confirm(printable(`Replace it in ${other} too?`), '--yes')))
+      chosen[other] = next;
+  }
+  return chosen;
 }
 
-/** Reports whether a finding is about a password that the leader changes. Throws if a database would ignore the new value. */
-function isApplied(finding: Finding, name: string): boolean {
-  if (finding.code !== 'initialization-skipped' || finding.variables.length === 0) return false;
-  const ignored = finding.variables.filter((one) => !CHANGED_BY_LEADER.test(one));
-  if (ignored.length === 0) return !finding.hasScripts;
-  throw new Error(
-    printable(
-      `cannot rotate ${name}: ${finding.service} applies ${ignored.join(', ')} only to an empty volume, and Shoal can change only the passwords of PostgreSQL, MariaDB and MySQL. Change it with the database's client, and then run "shoal env set ${name}" and "shoal env apply"`,
-    ),
-  );
+/** Returns a message for each service that would keep the earlier value in a variable that is not stored. */
+function leftRepetitions(
+  { specs }: PreparedEdit,
+  { Variables }: StoredValues,
+  { name, earlier, value }: Rotation,
+): string[] {
+  return specs.after.flatMap(({ Name, TaskTemplate }) => {
+    const pairs = (TaskTemplate?.ContainerSpec?.Env ?? []).map((entry) => entry.split(/=(.*)/s));
+    const own = pairs.filter(([key = '', text]) => text !== undefined && Variables[key] !== text);
+    const names = Object.keys(withPassword(Object.fromEntries(own), earlier, value));
+    return names.length > 0
+      ? `${Name} keeps the current value of ${name} in ${names.join(', ')}, which the project's files set. If that is the same password, write \${${name}} there, and deploy first`
+      : [];
+  });
+}
+
+/** Throws if a database would ignore the new value. */
+function requireApplied(findings: readonly Finding[], name: string): void {
+  for (const finding of findings) {
+    if (finding.code !== 'initialization-skipped' || finding.variables.length === 0) continue;
+    throw new Error(
+      printable(
+        `cannot rotate ${name}: ${finding.service} applies ${finding.variables.join(', ')} only to an empty volume, and Shoal can change only the passwords of PostgreSQL, MariaDB and MySQL. Change it with the database's client, and then run "shoal env set ${name}" and "shoal env apply"`,
+      ),
+    );
+  }
 }

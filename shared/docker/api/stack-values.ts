@@ -20,6 +20,8 @@ export type StackValuesJson = Readonly<{
    * Absent while a manager runs 0.7.0, in which case that applies to all of them.
    */
   Legacy?: readonly string[];
+  /** The variables that `shoal env rotate` has changed. Absent if there are none. */
+  Rotated?: readonly string[];
   /** Absent until all managers support `shoal env rotate`. */
   History?: ValueHistoryJson;
   /** Why the caller cannot store values. */

@@ -15,11 +15,7 @@ test('--path selects the project in that directory of the clone', (t) => {
   for (const start of [root, shop])
     t.deepEqual(localProjectFlags({}, 'shop', start), { 'project-directory': shop });
   t.deepEqual(
-    localProjectFlags(
-      { 'compose-file': ['compose.yaml'], 'env-file': ['a.env'] },
-      'shop',
-      root,
-    ),
+    localProjectFlags({ 'compose-file': ['compose.yaml'], 'env-file': ['a.env'] }, 'shop', root),
     { 'compose-file': [join(shop, 'compose.yaml')], 'env-file': [join(shop, 'a.env')] },
   );
   t.deepEqual(localProjectFlags({}, 'missing', root), {});

@@ -1,5 +1,6 @@
 // Tests `shoal env apply` and the list of `shoal env`, with the real control plane.
 
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test from 'ava';
@@ -267,4 +268,76 @@ test.serial('a checkout reports the values for whose lack it fails', async (t) =
   t.deepEqual(await missingIn('env_file: api.env'), ['api.env']);
   t.deepEqual(await missingIn('env_file: .env'), ['.env', '*']);
   t.deepEqual(await missingIn('ports: 5'), []);
+});
+
+test.serial(
+  'an environment does not start with only a part of the variables of .env',
+  async (t) => {
+    const directory = site.clone({
+      'compose.yaml': `name: part
+x-environments: {staging: {}, test: {}}
+x-generate: {KEY: hex}
+services: {web: {image: web, env_file: .env, ${FAST}}}`,
+      '.env': 'HOST=example.com\nTITLE=Shop\nKEY=\n',
+    });
+    const deploy = (name: string) => site.shoal(directory, `${DEPLOY} --environment ${name}`);
+    t.regex(
+      await deploy('staging'),
+      /FAILED: .* would lack HOST, TITLE\. Create \.env\.staging, or/,
+    );
+    await env('part-staging', 'set HOST=staging.example.com');
+    t.regex(await deploy('staging'), /FAILED: .* would lack TITLE\./);
+    await env('part-staging', 'set TITLE=Staging');
+    t.notRegex(await deploy('staging'), /FAILED/);
+    t.like(site.environmentOf('part-staging_web'), {
+      HOST: 'staging.example.com',
+      TITLE: 'Staging',
+    });
+
+    await site.shoal(directory, 'env import --environment test DIR/.env');
+    await env('part-test', 'unset TITLE');
+    t.notRegex(await deploy('test'), /FAILED/);
+    t.deepEqual(Object.keys(site.environmentOf('part-test_web')).sort(), ['HOST', 'KEY']);
+    t.regex(site.environmentOf('part-test_web').KEY ?? '', /^[\da-f]{64}$/);
+  },
+);
+
+test.serial('a rotation reaches the copies of the password, and names the others', async (t) => {
+  const url = (password: string) => `amqp://app:${password}@queue/app`;
+  const directory = site.clone({
+    'compose.yaml': `name: copies
+services:
+  web: {image: web, env_file: .env, ${FAST}}
+  report: {image: web, environment: {URL: "${url('guest')}"}, ${FAST}}`,
+    '.env': `PASSWORD=guest\nURL=${url('$PASSWORD')}?a\nQUEUE_PASS=guest\nQUEUE_USER=guest\n`,
+  });
+  await site.shoal(directory, 'env import DIR/.env');
+  await site.shoal(directory, DEPLOY);
+  const output = await env('copies', 'rotate PASSWORD --yes');
+  t.regex(output, /copies_report keeps the current value of PASSWORD in URL, which the project/);
+  const { PASSWORD = '', ...others } = site.environmentOf('copies_web');
+  t.regex(PASSWORD, /^\w{32}$/, output);
+  t.deepEqual(others, { URL: `${url(PASSWORD)}?a`, QUEUE_PASS: PASSWORD, QUEUE_USER: 'guest' });
+
+  const importing = () => site.shoal(directory, 'env import DIR/.env');
+  t.regex(await importing(), /keeping the stored PASSWORD, URL, QUEUE_PASS, because/);
+  execFileSync('git', ['rm', '--cached', '.env'], { cwd: directory });
+  t.regex(await importing(), /discards the current value of PASSWORD, QUEUE_PASS.*FAILED/s);
+  t.like((await readValues(site.engine, 'copies')).Variables, { PASSWORD });
+});
+
+test.serial('a rotation stores a variable of .env, unless it is refused', async (t) => {
+  const directory = site.clone({
+    'compose.yaml': `name: draw\nservices: {web: {image: web, env_file: .env, ${FAST}}}`,
+    '.env': 'KEY=change-me\nURL=redis://:$KEY@cache\nTITLE=Shop\n',
+  });
+  await site.shoal(directory, DEPLOY);
+  t.regex(await env('draw', 'rotate OTHER'), /FAILED: stack draw has no variable OTHER/);
+  t.regex(await env('draw', 'rotate KEY'), /has not generated KEY.*FAILED: cannot prompt/s);
+  t.deepEqual((await readValues(site.engine, 'draw')).Variables, {});
+  const output = await env('draw', 'rotate KEY --yes');
+  const { KEY = '', ...others } = (await readValues(site.engine, 'draw')).Variables;
+  t.regex(KEY, /^\w{32}$/, output);
+  t.deepEqual(others, {});
+  t.deepEqual(site.environmentOf('draw_web'), { KEY, URL: `redis://:${KEY}@cache`, TITLE: 'Shop' });
 });

@@ -71,6 +71,7 @@ function valuesJson({
     Generated: values.generated,
     Imported: values.imported,
     ...(hasVariableList && { Legacy: names.filter((name) => !values.listed.includes(name)) }),
+    ...(values.rotated.length > 0 && { Rotated: values.rotated }),
     ...(history && { History: historyJson(history) }),
     ...(obstacle !== '' && { Obstacle: obstacle }),
   };
