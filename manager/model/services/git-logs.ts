@@ -21,11 +21,11 @@ export function logsOf(view: ReadView, stack: string): GitLog[] {
 /** Returns the writes that record a commit whose attempt has ended, or none if its record is current. */
 export function logActions(view: ReadView, stack: string, current?: GitCommit): StoreAction[] {
   if (view.format < FIRST_FORMAT || current === undefined || current.attempt !== '') return [];
-  // A commit that is queued again has lost the log of its last attempt.
-  if (current.state === 'queued' && current.log.length === 0) return [];
   const id = `${stack}/${current.hash}`;
   const commit = { ...current, approval: undefined, images: {}, questions: [], plan: [] };
   const stored = view.get('gitLog', id);
+  // A queued commit has no result. If an attempt finds that the branch has moved, the commit keeps its earlier result and log.
+  if (current.state === 'queued' && (stored !== undefined || current.log.length === 0)) return [];
   if (stored !== undefined)
     return sameValue(stored.commit, commit) ? [] : [updateAction('gitLog', { ...stored, commit })];
   return [

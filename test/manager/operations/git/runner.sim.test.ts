@@ -127,6 +127,23 @@ test('the last ten commits keep their logs, for operators, until the stack stops
   t.is(git.world.store.count('gitLog'), 0);
 });
 
+test('a failed commit keeps its result if its next attempt finds a newer commit', async (t) => {
+  const git = await GitFixture.start();
+  const broken = git.push({ image: '', outcome: { kind: 'failed', message: 'no such package' } });
+  await git.world.run(5_000);
+  await git.until('failed');
+  const fixed = git.push({ image: 'web:1' });
+  // The new settings repeat the failed commit, and no poll has found the newer one yet.
+  git.head = broken;
+  git.commits.set(broken, { image: '', outcome: { kind: 'moved', hash: fixed } });
+  await git.change({ $case: 'follow', value: { settings: { ...SETTINGS, timeoutMs: 60_000 } } });
+  await git.until('deploying');
+  git.head = fixed;
+  await git.until('deployed');
+  const { earlier } = await git.call((api) => api.list({ stack: STACK, commit: broken }));
+  t.like(earlier[0], { hash: broken, state: 'failed', message: 'no such package' });
+});
+
 test('an outage raises a problem after five minutes, and polling resumes', async (t) => {
   const git = await GitFixture.start();
   git.failure = { kind: 'unreachable', message: 'connection refused' };
