@@ -107,7 +107,7 @@ export async function releaseValues(
   const findings = isRotation ? withoutPasswordChanges(plan.findings) : plan.findings;
   options.review?.(findings);
   const review = { stack, findings, isBrief: !options.reporting.isVerbose };
-  if (refusals.length > 0) throw refusalError(engine, review, consent, refusals);
+  if (refusals.length > 0) throw await refusalError(engine, review, consent, refusals);
   for (const warning of shownWarnings) warn(warning);
   if (findings.length > 0) await reviewPlan(engine, review, consent);
   options.signal.throwIfAborted();

@@ -47,7 +47,11 @@ export async function printDifference(
   const { findings, ...checked } = await checkChange(engine, change, { consent: flags });
   const destructive = flags['allow-destructive']
     ? undefined
-    : await destructiveRefusal(findings, copyTrial(engine, change, { consent: flags }));
+    : await destructiveRefusal(
+        findings,
+        copyTrial(engine, change, { consent: flags }),
+        checked.refusals,
+      );
   const refusals = [
     ...(await buildRefusals(change.builds, place)),
     ...checked.refusals,

@@ -15,8 +15,10 @@ export async function ask(engine: Engine, planned: Planned, options: DeployOptio
   const shown = findings.filter((one) => !isStanding(one) || advice.isDue(findingText(one)));
   const { stack, planInput } = change;
   const review = { stack, files: planInput.files, findings: shown, isBrief: !isVerbose };
-  if (refusals.length > 0) throw refusalError(engine, review, options.consent, refusals);
+  const trial = copyTrial(engine, change, options);
+  if (refusals.length > 0)
+    throw await refusalError(engine, review, options.consent, refusals, trial);
   for (const warning of warnings) warn(warning);
   await options.unattended?.review(change, findings);
-  await reviewPlan(engine, review, options.consent, copyTrial(engine, change, options));
+  await reviewPlan(engine, review, options.consent, trial);
 }

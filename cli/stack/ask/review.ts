@@ -77,23 +77,30 @@ export function printPlan(engine: Pick<Engine, 'context' | 'url'>, review: Revie
   printNote(planText(engine, { ...review, columns }));
 }
 
-/** Returns the refusal of a destructive plan. With `trial`, it suggests `--keep-data` only if the managers accept that. */
+/**
+ * Returns the refusal of a destructive plan. With `trial`, it suggests `--keep-data` only if the managers accept that.
+ * `others` are the refusals that the command gets anyway, which are no reason against the copy.
+ */
 export async function destructiveRefusal(
   findings: readonly Finding[],
   trial: CopyTrial | undefined,
+  others: readonly string[] = [],
 ): Promise<string | undefined> {
-  const tried = trial && (await withTriedCopies(findings, trial));
+  const tried = trial && (await withTriedCopies(findings, trial, others));
   return refusalText(tried?.findings ?? findings, tried?.refusals);
 }
 
 /** Returns the error for the managers' refusals. If the plan is also destructive, prints it and adds that refusal, so that one message has all remedies. */
-export function refusalError(
+export async function refusalError(
   engine: Pick<Engine, 'context' | 'url'>,
   review: Review,
   consent: Consent,
   refusals: readonly string[],
-): Error {
-  const destructive = consent['allow-destructive'] ? undefined : refusalText(review.findings);
+  trial?: CopyTrial,
+): Promise<Error> {
+  const destructive = consent['allow-destructive']
+    ? undefined
+    : await destructiveRefusal(review.findings, trial, refusals);
   if (destructive !== undefined) printPlan(engine, review);
   return new Error([...refusals, destructive ?? [], 'Nothing was changed.'].flat().join('\n'));
 }

@@ -91,11 +91,12 @@ export async function checkDeployment(
     ? []
     : retiredRefusals(store, allowed, deleted, carryFacts);
   for (const { entry, error } of retired) refusals.push(refusalText(entry, error.message));
-  // Other refusals come first, so that no node is asked about a volume that the caller cannot mount.
-  if (request.keepData && refusals.length === 0 && allowed.length === entries.length) {
+  if (request.keepData && allowed.length === entries.length) {
     const carried = requestedCarries(store, caller, entries, { storage, leftOver }, request);
-    for (const { entry, error } of await carryRefusals(deps, carried, storage, signal))
-      refusals.push(refusalText(entry, error.message));
+    // After another refusal, no node is asked, because the caller may be unable to mount the volume.
+    const ofCopies =
+      refusals.length > 0 ? carried.refusals : await carryRefusals(deps, carried, storage, signal);
+    for (const { entry, error } of ofCopies) refusals.push(refusalText(entry, error.message));
   }
   const earlier = [
     ...beforeOutsideChanges(store, history),

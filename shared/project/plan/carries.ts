@@ -81,12 +81,16 @@ export type CopyTrial = (allowsDowntime: boolean) => Promise<readonly string[]>;
 
 /**
  * Corrects the findings whose remedy is `--keep-data`, by the result of a dry run with that flag. Only the managers know
- * whether the target has data, where the data is, and which services can stop.
+ * whether the target has data, where the data is, and which services can stop. The dry run also repeats `others`, the
+ * refusals that the command gets without that flag.
  */
 export async function withTriedCopies(
   findings: readonly Finding[],
-  trial: CopyTrial,
+  dryRun: CopyTrial,
+  others: readonly string[] = [],
 ): Promise<Readonly<{ findings: readonly Finding[]; refusals: readonly string[] }>> {
+  const trial: CopyTrial = async (allowsDowntime) =>
+    (await dryRun(allowsDowntime)).filter((refusal) => !others.includes(refusal));
   const offered = findings
     .filter(isReplacement)
     .filter((one) => (one.code !== 'service-renamed' || one.isAnonymous) && !one.obstacle);

@@ -815,6 +815,15 @@ test('a refusal suggests only the flags with which the managers accept a copy', 
   t.regex(refused, /"shoal cp .*\nWith --keep-data: shop_b has other data\n/);
 });
 
+test('the other refusals of a command are no reason against a copy', async (t) => {
+  const others = ['network back cannot be changed'];
+  const trial: CopyTrial = async (allows) => (allows ? others : [...others, 'a group stops']);
+  const findings = planChanges(transitionOf(DATA, db(['b:/data'])));
+  const tried = await withTriedCopies(findings, trial, others);
+  t.deepEqual(tried.refusals, []);
+  t.regex(refusalText(tried.findings) ?? '', /add --keep-data --allow-downtime, /);
+});
+
 test('the refusal of a rename does not suggest a copy that the managers would refuse', async (t) => {
   const storage = (name: string) => ({ kind: 'volume', name, subpath: '' }) as const;
   const rename = {
