@@ -13,6 +13,7 @@ import { taskReason } from '../../../shared/reasons/read.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { GapPhase } from '../nodes/items.ts';
 import { isDown } from '../nodes/node-state.ts';
+import { isGuardedByRelease } from '../services/releases.ts';
 import { replicaTasks, slotIdOf } from '../services/replica-tasks.ts';
 import { isUpdating } from '../services/service-policy.ts';
 import { isLateToListen } from './route-readiness.ts';
@@ -25,7 +26,7 @@ export const MAX_GAP_MS = 120_000;
  * last ready task, so each node starts to hold in the same update in which it removes that backend.
  */
 export function plannedGapOf(
-  view: Pick<ReadView, 'get' | 'tasksOfService'>,
+  view: Pick<ReadView, 'get' | 'byKey' | 'tasksOfService'>,
   service: Service,
 ): GapPhase | undefined {
   if (!canHaveGap(service)) return undefined;
@@ -44,10 +45,10 @@ export function plannedGapOf(
 
 /**
  * Returns the task whose stop has opened a gap in a slot, or undefined if the slot has no planned gap. A failure opens
- * one only during an update or a rollback, because Shoal is then still replacing the tasks.
+ * one only during an update, a rollback, or a release that rolls back, because Shoal then still replaces the tasks.
  */
 export function gapOpenerOf(
-  view: Pick<ReadView, 'get'>,
+  view: Pick<ReadView, 'get' | 'byKey'>,
   service: Service,
   slotTasks: readonly Task[],
 ): Task | undefined {
@@ -57,7 +58,7 @@ export function gapOpenerOf(
   if (last === undefined || last.isGapExpired || last.desiredState === TaskState.REMOVE)
     return undefined;
   if (isDown(view.get('node', last.nodeId))) return undefined;
-  if (isUpdating(service)) return last;
+  if (isUpdating(service) || isGuardedByRelease(view, service)) return last;
   // A move of volumes stops a task, and the orchestrator creates the replacement in a later commit.
   const isReplaced =
     last.stopReason !== undefined || slotTasks.some((task) => isWanted(task.desiredState));

@@ -1,5 +1,5 @@
 import type { ReleaseKind, ReleaseState } from '../../../shared/docker/api/release.ts';
-import type { Release, ReleaseService } from '../../../shared/gen/shoal/v1/objects.ts';
+import type { Release, ReleaseService, Service } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../shared/gen/shoal/v1/store.ts';
 import { updateAction } from '../../store/tables.ts';
 import type { ReadView } from '../../store/types.ts';
@@ -24,8 +24,24 @@ export function isRecreation({ action, baseSpecId }: ReleaseService): boolean {
   return action === 'create' && baseSpecId !== '';
 }
 
-export function runningReleases(view: ReadView): Release[] {
+export function runningReleases(view: Pick<ReadView, 'byKey'>): Release[] {
   return RUNNING_STATES.flatMap((state) => view.byKey('release', 'state', state));
+}
+
+/** Reports whether a release in progress would roll back the failure of a service's new version, or is doing so. */
+export function isGuardedByRelease(view: Pick<ReadView, 'byKey'>, { id }: Service): boolean {
+  return runningReleases(view).some((release) => {
+    const entry = release.services.find((one) => one.serviceId === id && one.action === 'update');
+    if (entry === undefined) return false;
+    return kindOf(release) === 'undo' || (release.atomic && entry.applied > 0);
+  });
+}
+
+/** Returns the conditions for which the other services of a stack wait on a service. Only a release records them. */
+export function waitsOn(view: ReadView, stack: string, serviceName: string): string[] {
+  const [release] = view.byKey('release', 'stack', stack).toSorted((a, b) => b.number - a.number);
+  const needs = release ? declaredNeeds(view, release) : [];
+  return needs.filter(({ on }) => on === serviceName).map(({ until }) => until);
 }
 
 /** The key in a release's baseline for a service that already returned server errors. */

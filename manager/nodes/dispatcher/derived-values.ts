@@ -19,6 +19,7 @@ export const PLANNED_GAP: Derivation = {
   derive: plannedGapOf,
   affectedBy(view, change) {
     if (change.table === 'task') return [change.object.serviceId];
+    if (change.table === 'release') return change.object.services.map((one) => one.serviceId);
     if (change.table !== 'node') return [];
     const { id } = change.object;
     if (isDown(change.previous) === isDown(view.get('node', id))) return [];

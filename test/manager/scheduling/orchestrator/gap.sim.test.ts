@@ -10,6 +10,7 @@ import type { ServiceVip } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import {
   NodeAvailability,
   NodeSpec,
+  Release,
   ServiceSpec,
   type Task,
   TaskState,
@@ -174,6 +175,27 @@ for (const [failureAction, expected] of [
     await update({ update: { order: 'stop-first', failureAction } });
     await cluster.run(30_000);
     t.deepEqual(seen, [...expected]);
+  });
+}
+
+for (const [kind, atomic, expected] of [
+  ['deploy', true, 'held'],
+  ['undo', false, 'held'],
+  ['deploy', false, 'refused'],
+] as const) {
+  test(`a failed version is ${expected} during a release of the kind ${kind} with atomic ${atomic}`, async (t) => {
+    const { cluster, id, seen, update } = await start(t);
+    const { store, writer } = cluster.fixture;
+    const services = [{ serviceId: id, action: 'update', applied: Number(kind === 'deploy') }];
+    const fields = { id: 'shop.2', stack: 'shop', state: 'deploying', kind, atomic, services };
+    await writer.write([createAction('release', Release.fromPartial(fields))]);
+    cluster.behaviour = () => ({ end: { state: FAILED, afterMs: 0 } });
+    await update();
+    await cluster.run(30_000);
+    t.deepEqual([cluster.service(id).updateStatus?.state, seen.at(-1)], ['paused', expected]);
+    const release = store.get('release', fields.id) as Release;
+    await writer.write([updateAction('release', { ...release, state: 'failed' })]);
+    t.deepEqual(seen, ['served', 'held', 'refused']);
   });
 }
 
