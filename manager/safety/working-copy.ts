@@ -6,6 +6,7 @@ import {
   type Task,
   TaskState,
 } from '../../shared/gen/shoal/v1/objects.ts';
+import { STACK_LABEL } from '../../shared/labels/names.ts';
 import { routesOfTask } from '../../shared/model/http/service-routes.ts';
 import {
   canOverlapWithoutRoute,
@@ -20,6 +21,7 @@ import { isTrusted } from '../../shared/replication/record.ts';
 import { isDown, isDrained, meets, takesNewTasks } from '../model/nodes/node-state.ts';
 import { isOutwardOnly, needsInbound } from '../model/nodes/outward-only.ts';
 import { placementOf } from '../model/services/placement-labels.ts';
+import { waitsOn } from '../model/services/releases.ts';
 import { hasLocalVolume } from '../model/volumes/local-volume.ts';
 import { setOfTask } from '../model/volumes/locations/volume-set.ts';
 import { isStateful } from '../model/volumes/task-data.ts';
@@ -37,7 +39,7 @@ export function awaitsReplacement(
   task: Task,
   cause: StopCause,
 ): boolean {
-  if (cause === 'constraint' || !canBeMoved(task)) return false;
+  if (cause === 'constraint' || !canBeMoved(view, task)) return false;
   if (cause === 'drain') {
     if (!isStateful(service, task.spec) || CAUSES.drain.isExempt(view, service, task)) return false;
   }
@@ -52,13 +54,21 @@ export function awaitsReplacement(
  * concerns only the exits of a server. Any other task can be a script, which must not run twice. An open port alone does
  * not identify a server, because a script can listen for a debugger or for its metrics.
  */
-export function canBeMoved(task: Task): boolean {
+export function canBeMoved(view: ReadView, task: Task): boolean {
   if (restartPolicyOf(task).condition !== 'none') return true;
-  const { serviceLabels, ports, spec, status } = task;
-  const isDatabase = hasListened(task) && spec?.container && startsDatabase(spec.container);
-  const isServer = routesOfTask(task).length > 0 || ports.length > 0 || isDatabase === true;
+  const { serviceLabels, ports, status } = task;
+  const isServer = routesOfTask(task).length > 0 || ports.length > 0 || isBackend(view, task);
   const hasExited = status?.state === TaskState.COMPLETE || status?.state === TaskState.FAILED;
   return hasComposeLifecycle(serviceLabels) && isServer && !hasExited;
+}
+
+/** Reports whether a task listens, and is a database or a dependency whose completion no service waits for. */
+function isBackend(view: ReadView, task: Task): boolean {
+  const { spec, serviceLabels, serviceName } = task;
+  if (!hasListened(task)) return false;
+  if (spec?.container && startsDatabase(spec.container)) return true;
+  const waits = waitsOn(view, serviceLabels[STACK_LABEL] ?? '', serviceName);
+  return waits.length > 0 && !waits.includes('completed');
 }
 
 /** Reports whether a task's data stays on its drained node, so that no replacement can be prepared while the task runs. */

@@ -18,7 +18,7 @@ import { newestFirst } from '../../../shared/model/service/task-order.ts';
 import { isWanted, taskStateName } from '../../../shared/model/service/task-state.ts';
 import { taskReason } from '../../../shared/reasons/read.ts';
 import type { ReadView } from '../../store/types.ts';
-import { declaredNeeds } from './releases.ts';
+import { waitsOn } from './releases.ts';
 
 /** The facts of a stored task. Each is computed on access, because most decisions read only a few. */
 export class StoredTask implements TaskFacts {
@@ -132,13 +132,10 @@ export function storedReplicas(
   });
 }
 
-/** Only a release records which services of a stack wait for each other. */
 function isStackServer(view: ReadView, { spec }: Service): boolean {
   const stack = spec?.labels[STACK_LABEL];
   if (spec === undefined || stack === undefined || isJob(spec) || mayFinish(spec.labels))
     return false;
-  const [release] = view.byKey('release', 'stack', stack).toSorted((a, b) => b.number - a.number);
-  const needs = release ? declaredNeeds(view, release).filter(({ on }) => on === spec.name) : [];
-  const waits = needs.map(({ until }) => until);
+  const waits = waitsOn(view, stack, spec.name);
   return isServer(declaresHealthcheck(spec.task?.container?.healthcheck), waits);
 }

@@ -107,9 +107,11 @@ function beginHandover(
   const { task } = old;
   if (cause === 'drain' && staysWithData(cluster.view, service, task)) return false;
   const { order } = currentPolicyOf(service);
-  const isStartedFirst = startsFirst(service, order, task, context) && canBeMoved(task);
+  const isStartedFirst =
+    startsFirst(service, order, task, context) && canBeMoved(cluster.view, task);
   // A task that stops first only because of its data still keeps running until its replacement is prepared.
-  const isPreparedFirst = isStartedFirst || (order === 'start-first' && canBeMoved(task));
+  const isPreparedFirst =
+    isStartedFirst || (order === 'start-first' && canBeMoved(cluster.view, task));
   const mustWait = awaitsReplacement(cluster.view, service, task, cause);
   if (!isPreparedFirst && !mustWait) return false;
   if (canOverlap(cluster, service, task, 'move')) {

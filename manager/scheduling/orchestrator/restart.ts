@@ -74,7 +74,7 @@ export function replacePreempted(
   const last = newest?.stopReason === undefined ? slot.entries.find(outlives)?.task : newest;
   if (last?.desiredState !== TaskState.SHUTDOWN || newest?.desiredState !== TaskState.SHUTDOWN)
     return;
-  if (!canBeMoved(last)) return;
+  if (!canBeMoved(cluster.view, last)) return;
   const desiredState = mustStopFirst(slot, context) ? TaskState.READY : TaskState.RUNNING;
   draft.create(slot, newReplacement(cluster, service, last, { slot, desiredState }));
 }
@@ -199,7 +199,11 @@ export function stopAndReplace(
   draft.stop([entry], cause);
   if (hasReplacement(service, slot, entry, context)) return;
   // A task that is lost with its node has ended, whereas a planned stop only moves it.
-  if (isNeverRestarted(entry.task) && (cause === 'node-lost' || !canBeMoved(entry.task))) return;
+  if (
+    isNeverRestarted(entry.task) &&
+    (cause === 'node-lost' || !canBeMoved(context.cluster.view, entry.task))
+  )
+    return;
   const dueMs = startDueMs(entry.task, context.cluster);
   replace(draft, service, slot, entry, dueMs > context.nowMs ? dueMs : 0, context);
 }

@@ -227,7 +227,7 @@ function requested(
   if (placed.every(({ nodeId }) => nodeId === to.id)) {
     throw precondition(`volume ${placed[0]?.volume} is already on ${hostnameOf(view, to.id)}`);
   }
-  const once = activeTasks(set).find((task) => !canBeMoved(task));
+  const once = activeTasks(set).find((task) => !canBeMoved(view, task));
   if (once !== undefined) {
     throw precondition(
       `the tasks of service ${once.serviceName} are not restarted (--restart-condition none): scale the service to 0 first`,

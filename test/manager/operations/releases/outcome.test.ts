@@ -2,9 +2,11 @@
 import anyTest, { type TestFn } from 'ava';
 import { scaleDecisionAction, updateAction } from '../../../../manager/store/tables.ts';
 import { type Service, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { LIFECYCLE_LABEL } from '../../../../shared/labels/names.ts';
 import { replicasOf, withReplicas } from '../../../../shared/model/service/replicas.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 import type { SpecOptions } from '../../../sim/operations/specs.ts';
+import { report } from './report.ts';
 
 const test = anyTest as TestFn<StackFixture>;
 test.beforeEach(async (t) => {
@@ -257,3 +259,26 @@ test('a service that the autoscaler has taken to zero is tried with one task', a
   t.like(await deploy(world, [version('bad')], { atomic: true }), { state: 'failed' });
   t.deepEqual([world.images(), counts()], [{ web: 'web:1' }, [1, 1]]);
 });
+
+for (const [title, ports, isNeeded, tasks] of [
+  ['moves a listening dependency', [8000], true, 1],
+  ['stops a dependency without a port', [], true, 0],
+  ['stops a listening service that no other needs', [8000], false, 0],
+] as const)
+  test(`a drain ${title}, if it is never restarted`, async (t) => {
+    const world = t.context;
+    const options = {
+      labels: { [LIFECYCLE_LABEL]: 'compose' },
+      task: { restart: { condition: 'none' } },
+    };
+    const needs = isNeeded ? [{ service: 'shop_nginx', on: 'shop_app', until: 'started' }] : [];
+    await world.deploy([spec('app', 'app', options), spec('nginx', 'nginx')], { needs });
+    report(world, 'app', { listeners: { ports: [...ports], unresponsive: false } });
+    const [{ nodeId } = { nodeId: '' }] = world.ready('app');
+    await world.client.drain(nodeId);
+    await world.cluster.run(200_000);
+    t.deepEqual(
+      world.ready('app').map((task) => task.nodeId === nodeId),
+      Array(tasks).fill(false),
+    );
+  });
