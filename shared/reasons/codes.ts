@@ -65,8 +65,8 @@ export const FIELDS = {
   'port-closed': { text: 'string' },
   /** The task is about to stop, and waits until no node sends connections to it. */
   'drain-slow': { nodes: 'string' },
-  /** The task's process still runs after its stop signal, and is killed `seconds` after that signal. */
-  'stop-slow': { seconds: 'number' },
+  /** The task's process still runs after its stop signal, and is killed `seconds` after that signal. `isIgnored` is as in `stop-killed`. */
+  'stop-slow': { seconds: 'number', isIgnored: 'boolean?' },
   /** The task was killed when its grace period ended. `isIgnored` is set if the process had no handler for its stop signal. */
   'stop-killed': { seconds: 'number', isIgnored: 'boolean?' },
   /** The task is about to stop, and waits for the end of the import into its new data. */

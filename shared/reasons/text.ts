@@ -44,7 +44,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   exited: ({ exitCode, error }) => `task: non-zero exit (${exitCode})${suffix(error)}`,
   'out-of-memory': ({ exitCode, isNodeFull }) =>
     `task: non-zero exit (${exitCode}): out of memory${isNodeFull ? ' on the node' : ''}`,
-  unhealthy: ({ output }) => `task: unhealthy container: ${output}`,
+  unhealthy: ({ output }) => `task: unhealthy container${suffix(output || undefined)}`,
   initializing: ({ output }) =>
     `its health check fails, but it keeps running because it may be initializing its data: ${output || 'no output'}`,
   restarted: () => 'task: stopped by "docker restart"',
@@ -228,7 +228,7 @@ const TEXTS: { readonly [C in Code]: (reason: ReasonOf<C>) => string } = {
   'stops-first': ({ operations, data, canBeShared, target }) =>
     `${operations} use stop-first instead of start-first, because two tasks would write to ${data} at once${canBeShared ? `. If that is safe, mark it with ${target === undefined ? '"x-shared: true"' : `the service label ${SHARED_MOUNTS_LABEL}=${target}`}. If the service only reads it, mount it read-only` : ''}`,
   'two-writers': ({ operations, data, canBeShared }) =>
-    `${operations} start first, so two tasks write to ${data} at once, which corrupts a database: use the order stop-first${canBeShared ? ', or mark it with "x-shared: true" if that is safe' : ''}`,
+    `${operations} start first, so two tasks write to ${data} at once. Files that allow only one writer, such as a database's, can be corrupted: use the order stop-first or a read-only mount${canBeShared ? ', or mark it with "x-shared: true" if that is safe' : ''}`,
   'second-database-server': ({ service, data, target, other }) =>
     `${other === undefined ? `a second replica of ${service} would start another database server on ${data}` : `${service} and ${other} would both run a database server on ${data}`}, which corrupts it. ${other === undefined ? 'Run one replica and raise its resources, or give each replica its own volume, with {{.Task.Slot}} in the name' : 'Give each server its own volume'}. If several servers are safe, mark the volume with "x-shared: true", or for Docker's client set the service label ${SHARED_MOUNTS_LABEL}=${target}`,
   'second-server': ({ service, data, isOneOff }) =>

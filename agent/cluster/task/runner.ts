@@ -500,7 +500,7 @@ export class TaskRunner {
       onListenersChanged: () => this.#reportListeners(),
       onDiagnosis: () => this.#reportDiagnosis(),
       onImportEnded: () => this.#reportImportEnd(),
-      onSlowStop: (graceMs) => this.#reportSlowStop(graceMs),
+      onSlowStop: (reason) => this.#reportSlowStop(reason),
       removal: this.#removal.signal,
     });
     this.#process = process;
@@ -554,10 +554,10 @@ export class TaskRunner {
   }
 
   /** Repeats the last status of a task that the managers wait for, with the reason for the wait. */
-  #reportSlowStop(graceMs: number): void {
+  #reportSlowStop(message: Reason): void {
     if (this.#lastReport === undefined || !this.#isStopping) return;
     const { error: _, ...last } = this.#lastReport.report;
-    this.#report({ ...last, message: { code: 'stop-slow', seconds: Math.round(graceMs / 1000) } });
+    this.#report({ ...last, message });
   }
 
   /**

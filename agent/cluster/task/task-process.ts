@@ -13,7 +13,7 @@ import { KILLED_EXIT_CODE } from '../../../shared/model/container/signal.ts';
 import { remainingGraceMs, stopGraceMs } from '../../../shared/model/http/stop-time.ts';
 import { hasComposeLifecycle } from '../../../shared/model/service/lifecycle.ts';
 import { incompleteDataText } from '../../../shared/model/volume/incomplete-data.ts';
-import type { Diagnosis, Reason } from '../../../shared/reasons/codes.ts';
+import type { Diagnosis, Reason, ReasonOf } from '../../../shared/reasons/codes.ts';
 import { monitorHealth } from '../../containers/common/health.ts';
 import type { HealthStore } from '../../containers/common/health-store.ts';
 import { type Outcome, stopContainer } from '../../containers/common/stop-container.ts';
@@ -88,7 +88,7 @@ type TaskProcessOptions = Readonly<{
   /** Called when `isImporting` has become false. */
   onImportEnded: () => void;
   /** Called when the process has not exited soon after its stop signal. */
-  onSlowStop: (graceMs: number) => void;
+  onSlowStop: (reason: ReasonOf<'stop-slow'>) => void;
   /** Aborts when the task is removed. A removal does not wait for an import. */
   removal: AbortSignal;
 }>;
@@ -500,7 +500,7 @@ export class TaskProcess {
 
   /** Runs the pre-stop command and then stops the process. The two share the grace period. */
   async stop(): Promise<Result> {
-    const { containerId, pid, task, drain, onSlowStop: onSlow } = this.#options;
+    const { containerId, pid, task, drain, onSlowStop } = this.#options;
     const stop = {
       containerId,
       stopSignal: containerSpec(task()).stopSignal,
@@ -510,11 +510,13 @@ export class TaskProcess {
     const remaining = await runPreStop(this.#deps, task(), stop);
     const seconds = stopGraceMs(task()) / 1000;
     let killed: Killed | undefined;
+    const ignored = (signal: number) =>
+      this.#deps.ignoresSignal?.(pid, signal) ? { isIgnored: true } : {};
+    const onSlow = (graceMs: number, signal: number) =>
+      onSlowStop({ code: 'stop-slow', seconds: Math.round(graceMs / 1000), ...ignored(signal) });
     const beforeKill = (signal: number) => {
       // A grace period of zero asks for the kill.
-      if (seconds === 0) return;
-      const isIgnored = this.#deps.ignoresSignal?.(pid, signal);
-      killed = { code: 'stop-killed', seconds, ...(isIgnored && { isIgnored }) };
+      if (seconds > 0) killed = { code: 'stop-killed', seconds, ...ignored(signal) };
     };
     const outcome = await stopContainer(this.#deps, { ...stop, ...remaining, onSlow, beforeKill });
     // The process can exit between the end of the grace period and the kill.

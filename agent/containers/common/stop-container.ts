@@ -29,7 +29,7 @@ export type Stop = Readonly<{
   /** Settles when the process has exited. */
   exit: Promise<Outcome>;
   /** Called if the process still runs two seconds after the signal, and the grace period has not ended. */
-  onSlow?: (graceMs: number) => void;
+  onSlow?: (graceMs: number, signal: number) => void;
   /** Called before SIGKILL if the process has outlasted `signal`, its stop signal. */
   beforeKill?: (signal: number) => void;
 }>;
@@ -52,7 +52,7 @@ export async function stopContainer(
   if (graceMs < 0) return exit;
   const hasExited = within(clock, graceMs, exit);
   if (stop.onSlow && graceMs > SLOW_STOP_MS && !(await within(clock, SLOW_STOP_MS, hasExited)))
-    stop.onSlow(graceMs);
+    stop.onSlow(graceMs, signal);
   if (await hasExited) return exit;
   if (signal !== SIGKILL) stop.beforeKill?.(signal);
   await runtime.kill(containerId, SIGKILL);

@@ -36,7 +36,7 @@ export function observe(
     all.every((task) => !isWanted(task.desiredState) || isUpToDate(task, service));
   return {
     ...serviceState(
-      { ...factsOf(view, service), isProven },
+      { ...factsOf(view, service), isProven, isAtomic: release?.atomic === true },
       storedReplicas(view, service, tasks),
       replaced,
     ),

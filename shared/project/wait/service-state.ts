@@ -40,6 +40,8 @@ export type ServiceFacts = Readonly<{
   hasCommand: boolean;
   /** Whether the spec has worked before, and no task of another spec is left. Its tasks then need no monitor period. */
   isProven?: boolean;
+  /** Whether a failed update is rolled back, so that it does not stay paused. */
+  isAtomic?: boolean;
 }>;
 
 type StepFacts = Readonly<{
@@ -134,7 +136,7 @@ const IMMEDIATE_EXIT_MS = 60_000;
 const REMEDIES = {
   step: 'A step must exit: give it a command such as a migration, and not the one that starts the server. If the step needs the port for longer, set its "x-timeout".',
   job: 'Wait for a server with "condition: service_healthy" or "service_started", and remove this job with "shoal service rm". If it is a job that needs the port for longer, set "healthcheck: {disable: true}".',
-  signal: 'If its process ignores the signal, handle it or set "init: true".',
+  signal: 'Its process has no handler for the signal: add one, or set "init: true".',
   restarted:
     'Wait for a server with "condition: service_healthy" or "service_started". For a job, remove "deploy.mode".',
 };
@@ -156,7 +158,6 @@ export function serviceState(
 ): ServiceState {
   const { name, labels, job, update, desiredTasks: desired } = service;
   if (service.steps !== undefined) return stepState(service, service.steps);
-  const message = printable(update.message);
   const tasks = replicas.flatMap((replica) => replica.tasks);
   const started = job ? [] : tasks.filter(isRunning);
   // A client cannot see that a task's node is down, but the managers do not count such a task.
@@ -239,7 +240,7 @@ export function serviceState(
             final?.cause.remedy,
           )
         : isStopped
-          ? `${pausedText(update.reason, message)}${causeText ? `: ${causeText}` : ''}`
+          ? `${pausedText(service)}${causeText ? `: ${causeText}` : ''}`
           : undefined,
     failedTask: hasGivenUp && !isDone ? final?.task : exited,
     ...ports,
@@ -312,13 +313,16 @@ function slowStopText(tasks: readonly TaskFacts[]): string | undefined {
   const reason = tasks.find(
     (task) => !isEnded(task.state) && task.reason?.code === 'stop-slow',
   )?.reason;
-  return reason && `an old task is ${reasonText(reason)}. ${REMEDIES.signal}`;
+  if (reason?.code !== 'stop-slow') return undefined;
+  return `an old task is ${reasonText(reason)}${reason.isIgnored ? `. ${REMEDIES.signal}` : ''}`;
 }
 
-function pausedText(reason: Reason | undefined, message: string): string {
-  return reason?.code === 'update-failed' && !reason.isRollback
-    ? `the update is paused due to ${printable(reasonText(reason.cause))}`
-    : `the update is paused: ${message}`;
+function pausedText({ update: { reason, message }, isAtomic }: ServiceFacts): string {
+  const isFailed = reason?.code === 'update-failed' && !reason.isRollback;
+  const summary = isFailed && isAtomic ? 'the update was stopped' : 'the update is paused';
+  return printable(
+    isFailed ? `${summary} due to ${reasonText(reason.cause)}` : `${summary}: ${message}`,
+  );
 }
 
 /** `older` is the number of running tasks that an update has not replaced. */
@@ -403,10 +407,8 @@ function waitText({ error, reason }: TaskFacts): string {
 }
 
 /** Returns the state of a service whose `pre_start` steps have not all succeeded. Its tasks belong to an earlier spec. */
-function stepState(
-  { name, update }: ServiceFacts,
-  { failedTaskId, reason }: StepFacts,
-): ServiceState {
+function stepState(service: ServiceFacts, { failedTaskId, reason }: StepFacts): ServiceState {
+  const { name, update } = service;
   const message = printable(update.message);
   const isStopped = STOPPED.includes(update.state);
   const isOfStep = findReason(update.reason, 'step-active', 'step-waiting', 'step-failed');
@@ -420,7 +422,7 @@ function stepState(
   }
   return {
     ...waitingState(name, message),
-    failure: isStopped ? pausedText(update.reason, message) : undefined,
+    failure: isStopped ? pausedText(service) : undefined,
     failedTask: failedTaskId === undefined ? undefined : { id: failedTaskId, hasTty: false },
     notice: isStopped || !isOfStep ? undefined : message,
   };

@@ -64,7 +64,7 @@ test.serial(
     t.regex(failed.stdout, /shop_web\nRolling back to release 2 as release 4\n(Updating .*\n){2}$/);
     t.regex(
       failed.stderr,
-      /shop_web: the update is paused.*\n(.*\n)*.*release 3 failed on cluster .*, and stack shop was rolled back\n$/,
+      /shop_web: the update was stopped.*\n(.*\n)*.*release 3 failed on cluster .*, and stack shop was rolled back\n$/,
     );
     t.deepEqual(images('shop'), ['db:1', 'web:2']);
 

@@ -263,6 +263,7 @@ for (const [title, container, isIgnored, reason] of [
     await settle();
     await clock.advance(119_999);
     t.is(runtime.log.includes('kill 9'), reason === undefined);
+    if (reason) t.deepEqual(taskReason(reports.at(-1)), { ...reason, code: 'stop-slow' });
     await clock.advance(1);
     t.like(reports.at(-1), { state: TaskState.SHUTDOWN, err: '' });
     t.deepEqual(taskReason(reports.at(-1)), reason);

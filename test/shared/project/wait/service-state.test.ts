@@ -86,10 +86,13 @@ test('an update explains its wait for a process that ignores the stop signal', (
     steps: undefined,
     hasCommand: true,
   });
-  const old = { state: 'running', reason: { code: 'stop-slow', seconds: 10 } } as TaskFacts;
+  const stopping = (isIgnored: boolean) =>
+    ({ state: 'running', reason: { code: 'stop-slow', seconds: 10, isIgnored } }) as TaskFacts;
+  t.regex(serviceState(facts('updating'), [], [stopping(false)]).notice ?? '', /after 10 s$/);
+  const old = stopping(true);
   t.like(serviceState(facts('updating'), [], [old]), {
     notice:
-      'an old task is still running after its stop signal, and is killed after 10 s. If its process ignores the signal, handle it or set "init: true".',
+      'an old task is still running after its stop signal, and is killed after 10 s. Its process has no handler for the signal: add one, or set "init: true".',
     lastError: undefined,
   });
   t.is(serviceState(facts('completed'), [], [old]).notice, undefined);
