@@ -59,27 +59,26 @@ export function faultsOf(view: ReadView, release: Release): Fault[] {
         isWanted(desiredState) && takesTraffic(view.get('node', nodeId)),
     );
     const current = tasks.filter((task) => isUpToDate(task, service));
+    const isDown = !tasks.some(serves);
     const isStarting =
-      current.some((task) => isStartingServer(task, action === 'create')) && !tasks.some(serves);
-    return [{ name, service, tasks, current, isStarting }];
+      isDown && current.some((task) => isStartingServer(task, action === 'create'));
+    return [{ name, service, current, isDown, isStarting }];
   });
-  return changed.flatMap(({ name, service, tasks, current }) => {
+  return changed.flatMap(({ name, service, current, isDown }) => {
     // An application returns errors until its database is back.
     const isExcused = changed.some((other) => other.isStarting && other.name !== name);
-    let isOutage: boolean | undefined;
+    const isOutage = isDown && kindOf(release) !== 'undo';
     return current.flatMap((task): Fault[] => {
       const place = { service: name, taskId: task.id };
       const status = errorStatusOf(task);
       if (servingOf(task) === 'failing' && status !== undefined) {
         if (isExcused || status === MAINTENANCE_STATUS) return [];
-        isOutage ??= kindOf(release) !== 'undo' && !tasks.some(serves);
         const limitMs = isOutage && !GATEWAY_STATUSES.has(status) ? OUTAGE_MS : ERROR_MS;
         return [{ ...place, text: task.status?.message ?? '', limitMs }];
       }
       if (isLateToListen(task) && !listensElsewhere(task)) {
         // A rollback must not interrupt an import, or a new image that converts the service's data.
         const canRestore = !task.status?.importing && fallbackVersion(view, service)?.version;
-        isOutage ??= kindOf(release) !== 'undo' && !tasks.some(serves);
         if (isOutage && canRestore && !isExcused)
           return [{ ...place, text: task.status?.err ?? '', limitMs: NO_PORT_MS }];
       }
