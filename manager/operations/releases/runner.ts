@@ -50,7 +50,7 @@ import { ReleaseVisits, type VisitDeps } from './visits.ts';
 
 export type RunnerDeps = Pick<LeaderDeps, 'store' | 'clock' | 'random' | 'log' | 'liveness'> &
   Pick<SourceDeps, 'getFromNode'> &
-  Pick<VisitDeps, 'traffic'> &
+  Pick<VisitDeps, 'traffic' | 'liveness'> &
   FailedLogDeps &
   Readonly<{ control: Pick<Control, 'exclusively'>; audit: AuditTrail }>;
 

@@ -21,8 +21,6 @@ export type Past =
 export type VisitState = Readonly<{
   address: Address;
   past: Past;
-  /** Whether the release sends HTTP/2 to running tasks that have served HTTP/1.1. */
-  isSwitched?: boolean;
   /** The time of the last visit that has reached a task, or else the start. For a new address, it is always the start. */
   sinceMs: number;
   brokenSinceMs?: number;
@@ -52,10 +50,8 @@ const BROKEN_MS = 30_000;
 /** The limit for an error that a longer start does not explain. Visitors get that error meanwhile. */
 const ERROR_MS = 10_000;
 const NOTICE_MS = 5_000;
-/** The proxy's status for a response that is not HTTP. */
+/** The status of a probe whose task has refused the connection, or has not responded in the route's protocol. */
 const BAD_GATEWAY = 502;
-/** The proxy's statuses for a server without HTTP/2. It returns 503 if the server closes the connection before the request is sent. */
-const HTTP2_REJECTIONS: ReadonlySet<number> = new Set([BAD_GATEWAY, MAINTENANCE_STATUS]);
 const NO_PROBE = 'no node could send a probe';
 const PROBE_REMEDY = `set ${PORT_PROBE_LABEL}=false in "deploy.labels"`;
 const HISTORIES = {
@@ -111,11 +107,10 @@ function stepKnown(state: VisitState, past: keyof typeof HISTORIES, seen: Observ
     const warning = `${name} worked before this release, and could not be visited afterwards: run "shoal service explain ${name}"`;
     return { state, result: unchecked(address, NO_PROBE, 'warning'), warning };
   }
-  // The proxy returns 503 for a task on a failed node. Its replacement is visited again, so the release must not pass yet.
+  // A broken site can return 503 while it restarts, so that status does not show a recovery yet.
   const isInDoubt = visit.status === MAINTENANCE_STATUS && state.brokenSinceMs !== undefined;
-  const isRejected = state.isSwitched && HTTP2_REJECTIONS.has(visit.status);
-  if (isInDoubt && isRecent && !isRejected) return { state };
-  const limitMs = isRejected ? ERROR_MS : limitOf(past, visit);
+  if (isInDoubt && isRecent) return { state };
+  const limitMs = limitOf(past, visit);
   if (limitMs === undefined) return { state, result: visitResult(address, visit) };
   const isSilent = visit.status === 0;
   const brokenSinceMs = state.brokenSinceMs ?? (isSilent ? seen.sentAtMs : nowMs);

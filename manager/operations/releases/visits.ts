@@ -16,10 +16,11 @@ import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { achievementsOf, hasListenedOn } from '../../../shared/model/service/readiness.ts';
 import { replicasOf } from '../../../shared/model/service/replicas.ts';
 import { isWanted } from '../../../shared/model/service/task-state.ts';
-import { serves, servingOf } from '../../../shared/model/serving/serving.ts';
+import { getsTraffic, serves, servingOf } from '../../../shared/model/serving/serving.ts';
 import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';
+import { takesTraffic } from '../../model/nodes/items.ts';
 import { hasOutdatedPorts } from '../../model/routes/route-readiness.ts';
 import { specOf } from '../../model/services/release-specs.ts';
 import { failingKey, kindOf, stateOf } from '../../model/services/releases.ts';
@@ -44,6 +45,8 @@ export type VisitDeps = Readonly<{
   store: ReadView;
   clock: Clock;
   traffic: Pick<TrafficMonitor, 'preview' | 'visit'>;
+  /** Returns the store index that a node has applied to its kernel. */
+  liveness?: Readonly<{ appliedRevision(nodeId: string): number | undefined }>;
 }>;
 
 /** The addresses that have responded before a release. */
@@ -119,7 +122,10 @@ export class ReleaseVisits {
     const { store, clock } = this.#deps;
     if (this.#faultTimes.size > 0) return { visited: undefined, warnings: [] };
     // A change of only the ports is ready at once, but the allocator publishes them and the nodes check them later.
-    const isChanging = () => hasUnallocatedPort(store, release) || hasUncheckedPort(store, release);
+    const isChanging = () =>
+      hasUnallocatedPort(store, release) ||
+      hasUncheckedPort(store, release) ||
+      hasUnforwardedUdpPort(this.#deps, release);
     if (this.#watch === undefined && isChanging()) {
       this.#portChangeSinceMs ??= clock.monotonicMs();
       if (clock.monotonicMs() - this.#portChangeSinceMs < PORT_CHANGE_MS)
@@ -206,10 +212,7 @@ export class ReleaseVisits {
     const { signal } = watch.stop;
     const past = pastOf(release, address);
     const target = past === 'new' ? address.target : { ...address.target, isHttp: true };
-    const isSwitched =
-      target.route?.protocol === 'h2c' &&
-      release.respondingAddresses.includes(switchKey(address.service, target.route.port));
-    let state: VisitState = { address, past, isSwitched, sinceMs: clock.monotonicMs() };
+    let state: VisitState = { address, past, sinceMs: clock.monotonicMs() };
     for (; !signal.aborted; await sleepOrAbort(clock, REPEAT_MS, signal)) {
       // An import can end during the visit, so one more visit follows its end.
       const starter = past === 'new' ? starterOf(store, release) : undefined;
@@ -341,6 +344,24 @@ function hasUncheckedPort(view: ReadView, { services, meta }: Release): boolean 
     const spec = view.get('service', serviceId)?.spec;
     return replicaTasks(view, serviceId).some((one) => isKept(one) && hasOutdatedPorts(one, spec));
   });
+}
+
+/**
+ * Reports whether a node may not forward a changed service's UDP port to the new tasks yet. A TCP client repeats the packets
+ * that such a node drops, but a datagram is lost.
+ */
+function hasUnforwardedUdpPort({ store, liveness }: VisitDeps, { services }: Release): boolean {
+  const versions = services.flatMap(({ serviceId, applied }) => {
+    const service = applied ? store.get('service', serviceId) : undefined;
+    if (!service?.endpoint?.ports.some(({ protocol }) => protocol === 'udp')) return [];
+    const tasks = replicaTasks(store, serviceId).filter(getsTraffic);
+    return [service, ...tasks].map(({ meta }) => meta?.version ?? 0);
+  });
+  if (versions.length === 0 || liveness === undefined) return false;
+  const revision = versions.reduce((a, b) => Math.max(a, b));
+  return [...store.all('node')].some(
+    (node) => takesTraffic(node) && (liveness.appliedRevision(node.id) ?? 0) < revision,
+  );
 }
 
 function hasBackend(view: ReadView, service: Service, { target }: Address): boolean {

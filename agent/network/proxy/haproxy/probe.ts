@@ -21,6 +21,9 @@ export const PROBE_BACKEND_RULES = [
   `http-request set-dst-port req.fhdr(${PROBE_HEADERS.port})`,
   `http-request set-var(txn.protocol) req.fhdr(${PROBE_HEADERS.protocol})`,
   ...Object.values(PROBE_HEADERS).map((name) => `http-request del-header ${name}`),
+  // The status of a failed connection must differ from the 503 of a task that is in maintenance.
+  'http-response set-var(txn.responded) bool(true)',
+  'http-after-response set-status 502 if { status 503 } !{ var(txn.responded) -m found }',
   'use-server h2c if { var(txn.protocol) -m str h2c }',
   `server http 0.0.0.0:0 source 0.0.0.0:${PROBE_SOURCE_PORTS} pool-max-conn 0`,
   `server h2c 0.0.0.0:0 source 0.0.0.0:${PROBE_SOURCE_PORTS} pool-max-conn 0 proto h2 weight 0`,

@@ -305,7 +305,6 @@ for (const [title, ports, status, state] of [
 
 for (const [status, state] of [
   [502, 'failed'],
-  [503, 'failed'],
   [415, 'deployed'],
 ] as const)
   test(`a route that switches its running tasks to gRPC and gets ${status} has ${state}`, async (t) => {
@@ -325,3 +324,24 @@ for (const [status, state] of [
     const { state: actual, verdict } = await ended(world);
     t.deepEqual([actual, verdict?.addresses.length], [state, 1]);
   });
+
+test('a release waits for up to 5 s until all nodes forward its UDP port', async (t) => {
+  const world = t.context;
+  const dns = (image: string, protocol: string) =>
+    spec('dns', image, { endpoint: { ports: [{ protocol, targetPort: 53, publishedPort: 53 }] } });
+  const stateAfter = async (ms: number) => {
+    await world.cluster.run(ms);
+    return world.history()[0]?.state;
+  };
+  let revision = 0;
+  const { liveness } = world.cluster.requireLeader();
+  liveness.appliedRevision = (id) => (id === world.cluster.hosts[0]?.id ? revision : Infinity);
+  await world.submit([dns('dns:1', 'tcp')]);
+  t.is(await stateAfter(4_000), 'deployed');
+  await world.submit([dns('dns:2', 'udp')]);
+  t.deepEqual([await stateAfter(4_000), await stateAfter(10_000)], ['deploying', 'deployed']);
+  await world.submit([dns('dns:3', 'udp')]);
+  t.is(await stateAfter(4_000), 'deploying');
+  revision = Infinity;
+  t.is(await stateAfter(300), 'deployed');
+});

@@ -792,7 +792,14 @@ for (const version of HAPROXY_VERSIONS) {
     });
     t.is(await probe({ address: '127.0.0.2', path: '/fail' }), 500);
     t.is(await probe({ port: h2cPort, protocol: 'h2c' }), 204);
-    t.is(await probe({ port: await freePort() }), 503);
+    t.is(await probe({ port: await freePort() }), 502);
+    t.is(
+      await probe({ port: await serve(t, (_, response) => response.writeHead(503).end()) }),
+      503,
+    );
+    const closing = await serve(t, ({ socket }) => socket.destroy());
+    for (const other of [recording, closing])
+      t.is(await probe({ port: other, protocol: 'h2c' }), 502, 'a server without HTTP/2');
     t.is(await probe({ path: '/hang' }, 200), 0);
     t.deepEqual((await real.proxy.sample()).routes, []);
   });
