@@ -29,6 +29,7 @@ export function observe(
     .filter(({ specVersion }) => specVersion === service.specVersion - 1)
     .map((task) => new StoredTask(view, task));
   const { spec, updateStatus } = service;
+  const isHeld = updateStatus?.heldBy !== undefined && updateStatus.state.endsWith('paused');
   const unplaced = unplacedTask(view, service);
   const isProven =
     release !== undefined &&
@@ -36,12 +37,12 @@ export function observe(
     all.every((task) => !isWanted(task.desiredState) || isUpToDate(task, service));
   return {
     ...serviceState(
-      { ...factsOf(view, service), isProven, isAtomic: release?.atomic === true },
+      { ...factsOf(view, service), isProven, isAtomic: release?.atomic === true && !isHeld },
       storedReplicas(view, service, tasks),
       replaced,
     ),
     ...(unplaced && { findObstacle: () => placementObstacle(view, unplaced) }),
-    isHeld: updateStatus?.heldBy !== undefined && updateStatus.state.endsWith('paused'),
+    isHeld,
     lacksTasks: spec?.mode?.$case === 'global' && tasks.length === 0,
   };
 }

@@ -40,7 +40,7 @@ export type ServiceFacts = Readonly<{
   hasCommand: boolean;
   /** Whether the spec has worked before, and no task of another spec is left. Its tasks then need no monitor period. */
   isProven?: boolean;
-  /** Whether a failed update is rolled back, so that it does not stay paused. */
+  /** Whether a release rolls the update back, so that it does not stay paused. */
   isAtomic?: boolean;
 }>;
 
@@ -319,7 +319,7 @@ function slowStopText(tasks: readonly TaskFacts[]): string | undefined {
 
 function pausedText({ update: { reason, message }, isAtomic }: ServiceFacts): string {
   const isFailed = reason?.code === 'update-failed' && !reason.isRollback;
-  const summary = isFailed && isAtomic ? 'the update was stopped' : 'the update is paused';
+  const summary = isAtomic ? 'the update was stopped' : 'the update is paused';
   return printable(
     isFailed ? `${summary} due to ${reasonText(reason.cause)}` : `${summary}: ${message}`,
   );
