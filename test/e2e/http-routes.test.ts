@@ -345,7 +345,7 @@ test.serial('with the defaults, an update and a broken version lose no request',
     return running.every(({ Spec }) => Spec.ContainerSpec.Image.startsWith('shop:2'));
   });
   await t.throwsAsync(deployShop(STACK.replace('shop:1', 'shop:3')), {
-    message: /the update is paused/,
+    message: /the update was stopped/,
   });
   await deployShop(STACK.replace('shop:1', 'shop:2'));
   const { sent, failures } = await stopLoad();

@@ -294,7 +294,7 @@ export const MISTAKES: readonly Mistake[] = [
     earlier: { deploy: BRIEF },
     service: { command: shell('echo bad setting; exit 4'), deploy: WATCHED },
     code: 1,
-    cause: /update is paused.*non-zero exit \(4\)\nLast log lines:\n {2}bad setting/,
+    cause: /update was stopped.*non-zero exit \(4\)\nLast log lines:\n {2}bad setting/,
     fix: /and stack \w+ was rolled back/,
   },
   {
