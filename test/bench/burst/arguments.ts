@@ -32,6 +32,7 @@ export function readArguments(): Options {
       seconds: { type: 'string' },
       replicas: { type: 'string' },
       hosts: { type: 'string', default: '3' },
+      twin: { type: 'boolean', default: false },
       timeline: { type: 'boolean', default: false },
     },
   });
@@ -49,6 +50,7 @@ export function readArguments(): Options {
   const scenarios = [...chosen].map((scenario) => ({
     ...scenario,
     ...(seconds && { during: { ...scenario.during, seconds } }),
+    ...(values.twin && { hasTwin: true }),
     ...(fixed && { replicas: fixed, min: fixed, max: fixed }),
   }));
   const names = [...positionals, ...(values.release === undefined ? [] : [values.release])];

@@ -9,6 +9,8 @@ import { send } from './visitors.ts';
 const WARM_UP_MS = 2_000;
 const MEASURE_MS = 8_000;
 const PATIENCE_MS = 30_000;
+/** More clients would not finish a cycle on a server that shares its CPU among them. */
+const MAX_CLIENTS = 8;
 const PROBE_MS = 50;
 
 /** `capacity` is in pages per second, beside their static files. It is infinite for an app without a pool or CPU limit. */
@@ -27,7 +29,9 @@ export async function calibrate(
   }
   const measured = started.map(async ({ app, container, startMs }) => {
     const { workers } = APPS[app];
-    const capacity = Number.isFinite(workers) ? await saturate(container, workers + 2) : Infinity;
+    const capacity = Number.isFinite(workers)
+      ? await saturate(container, Math.min(workers, MAX_CLIENTS) + 2)
+      : Infinity;
     await containers.remove(container);
     return [app, { capacity, startMs }] as const;
   });

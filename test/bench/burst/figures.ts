@@ -40,6 +40,32 @@ export function figuresOf(run: Run): Figure[] {
   return FIGURES[run.scenario.kind](run).filter(({ value }) => Number.isFinite(value));
 }
 
+/** Compares each kind of page with the twin. A kind of which the twin serves nothing is omitted. */
+export function twinFigures(run: Run, twin: Run): Figure[] {
+  const [own, twins] = [run, twin].map(({ visits }) =>
+    Map.groupBy(
+      visits.filter((visit) => visit.isPage && visit.atMs >= 0 && isServed(visit)),
+      ({ extra }) => extra?.name ?? 'pages',
+    ),
+  );
+  return [...(twins ?? [])].map(([name, { length }]) =>
+    share(`${name} served, of the twin's`, (own?.get(name)?.length ?? 0) / length, 95),
+  );
+}
+
+/** Returns the time of the slowest page that was served. */
+function slowest(run: Run): Figure {
+  const times = pagesIn(run, 0, Infinity)
+    .filter(isServed)
+    .map(({ tookMs }) => tookMs);
+  return {
+    title: 'slowest page',
+    value: Math.round(percentile(times, 1)),
+    unit: ' ms',
+    better: 'lower',
+  };
+}
+
 const FIGURES: Readonly<Record<Scenario['kind'], (run: Run) => Figure[]>> = {
   burst: (run) => burstFigures(run, { percent: 99, slowFromS: 22, timesNeed: 2 }),
   zero: (run) => burstFigures(run, { percent: 95, slowFromS: 28, timesNeed: 3 }),
@@ -65,6 +91,7 @@ const FIGURES: Readonly<Record<Scenario['kind'], (run: Run) => Figure[]>> = {
       latency('p95', 0.95),
     ];
   },
+  mix: (run) => [share('served', servedShare(pagesIn(run, 0, Infinity))), slowest(run)],
   dependency: (run) => [
     share('served', servedShare(pagesIn(run, 0, endMsOf(run))), { ofBaseline: 0.95 }),
     count('highest count', highestCount(run)),
@@ -110,8 +137,14 @@ export function percentile(values: readonly number[], rank: number): number {
   return values.toSorted((a, b) => a - b)[Math.ceil(rank * values.length) - 1] ?? Number.NaN;
 }
 
-function share(title: string, ratio: number, bound: Bound): Figure {
-  return { title, value: ratio * 100, unit: '%', better: 'higher', bound };
+function share(title: string, ratio: number, bound?: Bound): Figure {
+  return {
+    title,
+    value: ratio * 100,
+    unit: '%',
+    better: 'higher',
+    ...(bound !== undefined && { bound }),
+  };
 }
 
 function count(title: string, value: number, bound?: number): Figure {

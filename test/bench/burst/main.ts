@@ -9,7 +9,7 @@ import { APPS, type AppName } from './apps.ts';
 import { type Options, readArguments } from './arguments.ts';
 import { type Calibration, calibrate } from './capacity.ts';
 import { Containers, loadImage, run } from './containers.ts';
-import { figuresOf, pagesIn, percentile, type Reading, type Run } from './figures.ts';
+import { figuresOf, pagesIn, percentile, type Reading, type Run, twinFigures } from './figures.ts';
 import { neededTasks } from './need.ts';
 import type { Deployment, Platform, Testbed } from './platform.ts';
 import { lineOf, type Result, tableOf, timelineOf } from './report.ts';
@@ -114,20 +114,27 @@ async function measurePlatform(platform: Platform, options: Options, directory: 
   const runSlot = async (slot: (typeof slots)[number]) => {
     const { scenario, seed } = slot;
     await sleepUntil(startMs + slot.deployS * 1_000);
-    const deployment = await deploy(testbed, scenario, `${scenario.name}-${seed}`);
+    const name = `${scenario.name}-${seed}`;
+    const deployment = await deploy(testbed, scenario, name);
+    let twin: Deployment | undefined;
     try {
+      if (scenario.hasTwin) twin = await deploy(testbed, scenario, `${name}-twin`, true);
       const earliestMs = performance.now() + (scenario.before.seconds + 1) * 1_000;
       const beginMs = Math.max(earliestMs, startMs + slot.measureS * 1_000);
-      const { run, busy } = await measure(deployment, slot, seed, beginMs);
+      const [{ run, busy }, ofTwin] = await Promise.all([
+        measure(deployment, slot, seed, beginMs),
+        twin && measure(twin, slot, seed, beginMs),
+      ]);
+      const figures = [...figuresOf(run), ...(ofTwin ? twinFigures(run, ofTwin.run) : [])];
       const lateness = run.visits.map(({ lateMs }) => lateMs);
       const conditions = { busy, lateMs: percentile(lateness, 0.99) };
       const names = { platform: platform.name, scenario: scenario.name };
-      const result = { ...names, ...conditions, figures: figuresOf(run) };
+      const result = { ...names, ...conditions, figures };
       results.push(result);
       const timeline = options.hasTimeline ? [...timelineOf(run), ''] : [];
       console.log([lineOf(result), ...timeline].join('\n'));
     } finally {
-      await deployment.remove();
+      await Promise.all([deployment.remove(), twin?.remove()]);
     }
   };
   const failed = (name: string) => (error: unknown) => report(error, `${platform.name}: ${name}: `);

@@ -23,8 +23,13 @@ export type Testbed = Readonly<{
   directory: string;
 }>;
 
-/** Deploys a scenario under a name that is unique in the cluster. */
-export type Deploy = (testbed: Testbed, scenario: Scenario, name: string) => Promise<Deployment>;
+/** Deploys a scenario under a name that is unique in the cluster. A twin has no queue. */
+export type Deploy = (
+  testbed: Testbed,
+  scenario: Scenario,
+  name: string,
+  isTwin?: boolean,
+) => Promise<Deployment>;
 
 /** A system whose autoscaler is measured. */
 export type Platform = Readonly<{

@@ -1,8 +1,6 @@
 import type { AppName } from './apps.ts';
 
 export const STATIC_FILES_PER_PAGE = 2;
-/** Number of WebSockets or long polls in the scenarios that have them. */
-export const STREAMS = 100;
 const SLOW_START_S = 12;
 /** The unit of the load for a server whose capacity is unbounded, in pages per second. */
 const ASYNCHRONOUS_UNIT = 10;
@@ -10,10 +8,20 @@ const ASYNCHRONOUS_UNIT = 10;
 /** `load` is a multiple of the measured capacity of one task. */
 export type Phase = Readonly<{ load: number; seconds: number }>;
 
+/** A further kind of page in the measured phase. */
+export type ExtraPage = Readonly<{
+  name: string;
+  path: string;
+  perSecond: number;
+  /** Number of pages that arrive at the same time. */
+  groupSize?: number;
+  uploadBytes?: number;
+}>;
+
 export type Scenario = Readonly<{
   name: string;
   /** Selects the figures and their bounds. */
-  kind: 'burst' | 'settle' | 'zero' | 'overload' | 'normal' | 'dependency';
+  kind: 'burst' | 'settle' | 'zero' | 'overload' | 'normal' | 'dependency' | 'mix';
   app: AppName;
   before: Phase;
   /** The measured phase. All times are relative to its start. */
@@ -29,7 +37,10 @@ export type Scenario = Readonly<{
   patienceS: number;
   /** Sends 90% of the requests to one proxy. */
   isUneven?: boolean;
-  streams?: 'sockets' | 'polls';
+  streams?: 'sockets' | 'polls' | 'calls';
+  extras?: readonly ExtraPage[];
+  /** Whether a second service with `queue: false` receives the same requests at the same time. */
+  hasTwin?: boolean;
   /** Number of requests that arrive at the same time. */
   groupSize?: number;
   /** Time for which the pages of the measured phase wait. */
@@ -76,6 +87,28 @@ function dependency(name: string, more: Partial<Scenario> = {}): Scenario {
   return { ...BASE, ...phases, name, kind: 'dependency', app: 'node', slowWaitMs: 3_000, ...more };
 }
 
+/** Traffic that is no overload, so a service without a queue serves it. */
+function mix(
+  name: string,
+  app: AppName,
+  extras: readonly ExtraPage[],
+  more: Partial<Scenario> = {},
+): Scenario {
+  const phases = { before: { load: 1, seconds: STEADY_S }, during: { load: 1, seconds: 35 } };
+  const tasks = { replicas: 2, min: 2, max: 2 };
+  return { ...BASE, ...phases, ...tasks, name, kind: 'mix', app, extras, hasTwin: true, ...more };
+}
+
+const waiting = (name: string, waitMs: number, perSecond: number): ExtraPage => ({
+  name,
+  path: `/page?${waitMs}`,
+  perSecond,
+});
+const atLoad = (load: number) => ({
+  before: { load, seconds: STEADY_S },
+  during: { load, seconds: 35 },
+});
+
 export const SCENARIOS: readonly Scenario[] = [
   burst('burst-gunicorn', 'gunicorn'),
   burst('burst-gthread-cpu', 'gthread-cpu'),
@@ -92,6 +125,8 @@ export const SCENARIOS: readonly Scenario[] = [
   overload('overload-php', 'php', 1.5, 10),
   overload('overload-php-cpu', 'php-cpu', 2, 2, { isUneven: true }),
   overload('overload-node-cpu', 'node-cpu', 5, 10, { max: 1 }),
+  overload('overload-puma', 'puma', 2, 5, { max: 1 }),
+  overload('overload-go-cpu', 'go-cpu', 3, 5, { max: 1 }),
   overload('sockets-node-pool', 'node-pool', 2, 2, { max: 1, streams: 'sockets', isUneven: true }),
   overload('polls-node-pool', 'node-pool', 2, 5, { max: 1, streams: 'polls' }),
   overload('polls-node-cpu', 'node-cpu', 2, 5, { streams: 'polls' }),
@@ -100,6 +135,24 @@ export const SCENARIOS: readonly Scenario[] = [
   normal('normal-node', 'node'),
   dependency('dependency-steady'),
   dependency('dependency-groups', { groupSize: 30 }),
+  mix('mix-slow-pages', 'node', [waiting('slow pages', 3_000, 50)], { max: 4 }),
+  mix('mix-open-calls', 'node', [], { streams: 'calls' }),
+  mix('mix-own-route', 'node', [{ name: 'rendered pages', path: '/render', perSecond: 30 }]),
+  mix('mix-from-zero', 'node', [waiting('slow pages', 3_000, 30)], {
+    before: NONE,
+    replicas: 0,
+    min: 0,
+  }),
+  mix('mix-uploads', 'node', [
+    { name: 'uploads', path: '/upload?3000', perSecond: 10, uploadBytes: 300_000 },
+  ]),
+  mix('mix-hanging', 'node', [
+    waiting('hanging pages', 600_000, 30),
+    waiting('slow pages', 2_000, 5),
+  ]),
+  mix('mix-spikes', 'gunicorn', [{ ...waiting('pages in groups', 80, 5), groupSize: 25 }]),
+  mix('mix-reports', 'gthread', [waiting('reports', 2_000, 6)], atLoad(0.1)),
+  mix('mix-background', 'go-background', [waiting('slow pages', 2_000, 20)]),
 ];
 
 /** Returns the pages per second of a phase. */

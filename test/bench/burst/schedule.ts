@@ -52,15 +52,17 @@ function deploySeconds({ replicas, delayS }: Scenario): number {
 
 /** Returns the estimated cost of each second of a job. */
 function profileOf({ scenario, capacity }: Job): Second[] {
-  const { app, before, during, after, max = Infinity, kind } = scenario;
+  const { app, before, during, after, max = Infinity, kind, extras = [], hasTwin } = scenario;
   const repeat = (seconds: number, cores: number) =>
     new Array<Second>(seconds).fill({ cores, scalesUp: false });
   const secondsOf = (phase: Phase) => {
-    const requests = rateOf(phase, capacity) * (1 + STATIC_FILES_PER_PAGE);
+    const further =
+      phase === during ? extras.reduce((sum, { perSecond }) => sum + perSecond, 0) : 0;
+    const requests = rateOf(phase, capacity) * (1 + STATIC_FILES_PER_PAGE) + further;
     const computing = Math.min(phase.load, max) * (cpuLimitOf(app) ?? 0);
     return repeat(phase.seconds, requests * REQUEST_CPU_S + computing);
   };
-  const grows = kind !== 'normal' && kind !== 'overload' && Number.isFinite(APPS[app].workers);
+  const grows = !['normal', 'overload', 'mix'].includes(kind) && Number.isFinite(APPS[app].workers);
   return [
     ...repeat(DEPLOY.seconds, DEPLOY.cores),
     ...repeat(deploySeconds(scenario) - DEPLOY.seconds, 0),
@@ -72,5 +74,5 @@ function profileOf({ scenario, capacity }: Job): Second[] {
     ),
     ...secondsOf(after),
     ...repeat(REMOVE.seconds, REMOVE.cores),
-  ];
+  ].map((second) => (hasTwin ? { ...second, cores: 2 * second.cores } : second));
 }

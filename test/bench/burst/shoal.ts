@@ -35,7 +35,7 @@ export function shoalPlatform(system: System, hosts: number, isBaseline: boolean
 }
 
 /** Returns the README's file with the scenario's server, and with a host name that is served over HTTP. */
-function composeFile(scenario: Scenario, host: string, mount: string): string {
+function composeFile(scenario: Scenario, host: string, mount: string, isTwin: boolean): string {
   const { app, delayS, replicas, min, max } = scenario;
   const cpus = cpuLimitOf(app);
   const web = {
@@ -44,7 +44,7 @@ function composeFile(scenario: Scenario, host: string, mount: string): string {
     volumes: [mount],
     environment: environmentOf(app, delayS),
     deploy: { replicas, ...(cpus && { resources: { limits: { cpus: String(cpus) } } }) },
-    'x-http': { ...SERVICE['x-http'], host, redirect: false },
+    'x-http': { ...SERVICE['x-http'], host, redirect: false, ...(isTwin && { queue: false }) },
     'x-autoscale': { ...SERVICE['x-autoscale'], ...(min && { min }), ...(max && { max }) },
   };
   return dump({ services: { web } });
@@ -55,12 +55,13 @@ async function deploy(
   { cluster, clients, directory, mount }: Testbed,
   scenario: Scenario,
   name: string,
+  isTwin = false,
 ): Promise<Deployment> {
   const manager = cluster.host(1);
   const proxies = cluster.hosts.map(({ address }) => ({ host: address, port: 80 }));
   const site = { name: `${name}.test`, proxies, clients };
   const file = `${directory}/${name}.yaml`;
-  await writeFile(file, composeFile(scenario, site.name, mount));
+  await writeFile(file, composeFile(scenario, site.name, mount, isTwin));
   const command = ['-H', `unix://${manager.socket}`, 'stack', 'deploy', '-c', file, name];
   await run(`${checkout}deploy/shoal`, command, { ...BOUNDS, cwd: directory });
 

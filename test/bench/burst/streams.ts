@@ -3,19 +3,24 @@ import { randomBytes } from 'node:crypto';
 import { Agent, get, type RequestOptions } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { type Scenario, STREAMS } from './scenarios.ts';
+import type { Scenario } from './scenarios.ts';
 import { chooseProxy, type Site, send, targetOf } from './visitors.ts';
 
-const POLL_MS = 20_000;
+const CLIENTS = { sockets: 100, polls: 100, calls: 150 };
 const POLL_PATIENCE_MS = 60_000;
 const RECONNECT_MS = 1_000;
 
 /** Holds one poll or WebSocket. Resolves when it ends, and reports whether that end was regular. */
 type Hold = (options: RequestOptions & { signal: AbortSignal }) => Promise<boolean>;
 
-const HOLDS: Readonly<Record<'polls' | 'sockets', Hold>> = {
-  polls: async (options) =>
-    (await send({ ...options, path: `/poll?${POLL_MS}` }, POLL_PATIENCE_MS)) === 'served',
+const poll =
+  (waitMs: number): Hold =>
+  async (options) =>
+    (await send({ ...options, path: `/poll?${waitMs}` }, POLL_PATIENCE_MS)) === 'served';
+
+const HOLDS: Readonly<Record<keyof typeof CLIENTS, Hold>> = {
+  polls: poll(20_000),
+  calls: poll(6_000),
   sockets: (options) =>
     new Promise((resolve) => {
       const headers = {
@@ -35,7 +40,7 @@ const HOLDS: Readonly<Record<'polls' | 'sockets', Hold>> = {
     }),
 };
 
-/** Opens the scenario's streams evenly during its first phase, and holds them until `stop`. Returns how many failed. */
+/** Opens the scenario's streams evenly during its first phase, or its calls at once after it, and holds them until `stop`. Returns how many failed. */
 export async function holdStreams(
   site: Site,
   scenario: Scenario,
@@ -43,6 +48,8 @@ export async function holdStreams(
 ): Promise<number> {
   if (scenario.streams === undefined) return 0;
   const hold = HOLDS[scenario.streams];
+  const count = CLIENTS[scenario.streams];
+  const beforeMs = scenario.before.seconds * 1_000;
   const random = new SeededRandom(1);
   let failures = 0;
   const client = async (index: number) => {
@@ -52,7 +59,7 @@ export async function holdStreams(
     const { signal } = controller;
     const abort = () => controller.abort();
     stop.then(abort, abort);
-    await sleep((index / STREAMS) * scenario.before.seconds * 1_000);
+    await sleep(scenario.streams === 'calls' ? beforeMs : (index / count) * beforeMs);
     while (!signal.aborted) {
       if ((await hold({ ...target, agent, signal })) || signal.aborted) continue;
       failures++;
@@ -60,6 +67,6 @@ export async function holdStreams(
     }
     agent.destroy();
   };
-  await Promise.all(Array.from({ length: STREAMS }, (_, index) => client(index)));
+  await Promise.all(Array.from({ length: count }, (_, index) => client(index)));
   return failures;
 }

@@ -1,6 +1,6 @@
 // WORKERS is the size of a pool, like that of a database client. Static files, long polls and WebSockets do not use it.
 const { readFileSync } = require('node:fs');
-const { createServer } = require('node:http');
+const { createServer, get } = require('node:http');
 const { setTimeout: sleep } = require('node:timers/promises');
 
 const WEBSOCKET_GUID = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
@@ -24,11 +24,26 @@ async function page(waitMs) {
   return 'page\n';
 }
 
+// Requests a page of this site through the proxy that the visitor has used, as server-side rendering does.
+function render({ headers }, response) {
+  const end = (status) => response.writeHead(status).end('page\n');
+  const options = { host: headers['x-proxy'], path: '/page', headers: { host: headers.host } };
+  get(options, (inner) => end(inner.resume().statusCode)).on('error', () => end(502));
+}
+
+// Leaves the body unread at first, like a server that passes it on to a slow store.
+async function store(request, response, waitMs) {
+  await sleep(waitMs);
+  request.on('end', () => response.end('stored\n')).resume();
+}
+
 // A query such as `?3000` replaces WAIT_MS.
 const server = createServer(async (request, response) => {
   const [path, waitMs = process.env.WAIT_MS] = request.url.split('?');
   if (path === '/page') response.end(await page(Number(waitMs)));
   else if (path === '/poll') response.end(await sleep(Number(waitMs), 'no news\n'));
+  else if (path === '/render') render(request, response);
+  else if (path === '/upload') await store(request, response, Number(waitMs));
   else response.setHeader('content-type', 'text/css').end(FILE);
 });
 server.on('upgrade', ({ headers }, socket) => {

@@ -3,8 +3,8 @@ import os, sys, time, types
 WAIT_S, CPU_S = (float(os.environ[name]) / 1000 for name in ('WAIT_MS', 'CPU_MS'))
 
 
-def page():
-    time.sleep(WAIT_S)
+def page(query):
+    time.sleep(int(query) / 1000 if query else WAIT_S)
     end = time.thread_time() + CPU_S
     while time.thread_time() < end:
         sum(range(1000))
@@ -17,7 +17,7 @@ def static_file():
 
 
 def app(request, respond):
-    kind, body = ('text/html', page()) if request['PATH_INFO'] == '/page' else ('text/css', static_file())
+    kind, body = ('text/html', page(request['QUERY_STRING'])) if request['PATH_INFO'] == '/page' else ('text/css', static_file())
     respond('200 OK', [('Content-Type', kind), ('Content-Length', str(len(body)))])
     return [body]
 
