@@ -20,7 +20,12 @@ import { replicasOf } from '../../shared/model/service/replicas.ts';
 import { isWanted } from '../../shared/model/service/task-state.ts';
 import { serves } from '../../shared/model/serving/serving.ts';
 import { isWorking } from '../integrations/traffic/route-health.ts';
-import { errorRatio, isAbandoned, routeStatuses } from '../integrations/traffic/route-status.ts';
+import {
+  addressOf,
+  errorRatio,
+  isAbandoned,
+  routeStatuses,
+} from '../integrations/traffic/route-status.ts';
 import { displayName } from '../model/find.ts';
 import { portProblemOf } from '../model/routes/route-readiness.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
@@ -54,6 +59,7 @@ import { memoryLimitReached } from './memory.ts';
 import { imageFindings } from './newer-images.ts';
 import { capacityRemedy, overloaded } from './overload.ts';
 import { taskFindings } from './replicas.ts';
+import { requestsRejected, withQueueAdvice } from './request-queue.ts';
 import { copiesSeparate } from './separate-copies.ts';
 import { nameOfTask } from './task-text.ts';
 
@@ -83,8 +89,9 @@ export function evaluateService(facts: Facts, id: string): Evaluation | undefine
     'queue-missing': missingQueue(view.get('autoscaling', id), service),
     'memory-limit-reached': memoryLimitReached(facts, service),
     'tasks-killed': tasksKilled(facts, service),
-    'service-overloaded': overloaded(view.get('autoscaling', id), service, () =>
-      oneCopyLimit(view, service),
+    'service-overloaded': withQueueAdvice(
+      overloaded(view.get('autoscaling', id), service, () => oneCopyLimit(view, service)),
+      () => routeStatuses(view, facts.traffic, service),
     ),
     'data-incomplete': dataIncomplete(facts, service, tasks),
     'data-left-behind': dataLeftBehind(view, service),
@@ -326,8 +333,6 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
   const measured = backed.filter((route) => (route.traffic?.requestsPerSecond ?? 0) > 0);
   const erring = measured.find((route) => errorRatio(traffic, route) > MAX_ERROR_RATIO);
   const abandoned = backed.find((route) => isAbandoned(traffic, route));
-  const addressOf = ({ hosts: [first], path, serviceName, port }: RouteStatus) =>
-    first ? `${first.host}${path}` : `${serviceName}:${port}`;
   const failures = erring
     ? `more than ${100 * MAX_ERROR_RATIO}% of the requests to ${addressOf(erring)} fail`
     : abandoned &&
@@ -336,6 +341,7 @@ function routeFindings(facts: Facts, service: Service, tasks: readonly Task[]): 
   const remedy = erring && pathRemedy(facts);
   return {
     'route-down': down,
+    'requests-rejected': requestsRejected(backed, facts.nowMs + ROUTE_RECHECK_MS),
     'route-failing': broken?.portProblem
       ? { cause: broken.portProblem, ...(broken.readyBackends === 0 && { severity: 'critical' }) }
       : isDown

@@ -141,6 +141,14 @@ const TABLE = {
     delayMs: 5 * MINUTE,
     remedy: 'read "shoal service logs NAME", and check "shoal route ls"',
   },
+  'requests-rejected': {
+    subject: 'service',
+    severity: 'warning',
+    condition:
+      "A route's [request queue](http-routes.md#request-queue) has rejected more than 1% of the requests in the last 30 s, because the tasks were full and visitors gave up waiting.",
+    delayMs: 10 * SECOND,
+    remedy: 'add tasks, or raise "max" if the service autoscales. "shoal route ls" shows the queue',
+  },
   'port-conflict': {
     subject: 'service',
     severity: 'warning',

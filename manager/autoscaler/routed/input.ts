@@ -62,6 +62,7 @@ function summarize(window: TrafficWindow, { targetMs = Infinity, percentile }: M
     latencyMs,
     abandoned: shareOf(waits.abandoned),
     rejected: shareOf(rejected),
+    shed: shareOf(shed),
     lost: shareOf(ended - answered),
     missed: shareOf(ended - answered * quick),
     isSaturated: counts.saturatedMs >= windowMs / 2,

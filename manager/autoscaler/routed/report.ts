@@ -38,11 +38,11 @@ export function summaryOf({ title, unit, state }: Subject, shown: RouteWindow, s
   return { target: `${title} of ${target}`, stable: describe(shown), fast };
 }
 
-/** Returns the calculation of the count, or nothing if the capacity of a task is unknown. */
+/** Returns the calculation of the count, or nothing unless the capacity of a task was measured under a backlog. */
 function calculationText(state: CapacityState, window: RouteWindow, s: Situation): string {
-  const { trial, bottleneck, limitRate } = state;
+  const { trial, bottleneck, limitRate, measuredRate } = state;
   const capacity = trial ? trial.capacity : !bottleneck && s.isLatency && limitRate;
-  if (!capacity) return '';
+  if (!capacity || !(measuredRate || trial?.before?.waiting)) return '';
   const point = trial?.before ?? pointOf(window, s.ready);
   const arrivals = perSecond(demandOf(point));
   const isBacklog = needOf(point, 1) > demandOf(point) / UTILIZATION;
@@ -51,9 +51,16 @@ function calculationText(state: CapacityState, window: RouteWindow, s: Situation
   return `; ${load} / ${perSecond(capacity)} per task = ${tasks(ceil(needOf(point, capacity)))}`;
 }
 
-function lossesText({ abandoned, rejected, lost, failed }: RouteWindow): string {
-  const unanswered = lost - abandoned - rejected;
-  return Object.entries({ abandoned, rejected, unanswered, failed: failed * (1 - lost) })
+function lossesText({ abandoned, rejected, shed = 0, lost, failed }: RouteWindow): string {
+  const unanswered = lost - abandoned - rejected - shed;
+  const byQueue = { 'rejected by the request queue': shed };
+  return Object.entries({
+    abandoned,
+    rejected,
+    ...byQueue,
+    unanswered,
+    failed: failed * (1 - lost),
+  })
     .filter(([, share]) => share >= NOTABLE_SHARE)
     .map(([outcome, share]) => `, ${percent(share)} ${outcome}`)
     .join('');

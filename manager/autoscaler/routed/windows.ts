@@ -26,6 +26,8 @@ export type RouteWindow = Readonly<{
   /** Fractions of `rate`. `lost` also has those that were shed or timed out, and `missed` also the slow ones. */
   abandoned: number;
   rejected: number;
+  /** The proxies' queues have rejected these, whereas tasks have sent `rejected`. Records of earlier versions lack it. */
+  shed?: number;
   lost: number;
   missed: number;
   /** True if the proxies have held requests back from tasks that worked at their capacity. */

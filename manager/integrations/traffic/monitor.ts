@@ -59,6 +59,8 @@ export class TrafficMonitor implements TrafficReader {
       if (samples?.proxy === undefined) continue;
       this.#table?.add(nodeId, samples.proxy, nowMs - ageMs);
       this.#checker?.add(samples.proxy);
+      for (const { serviceId, queue } of samples.proxy.routes)
+        if (queue?.rejected) this.#notify(serviceId);
       for (const id of samples.proxy.unresponsive?.taskIds ?? []) this.#addUnresponsive(id, nowMs);
     }
     for (const id of this.#unresponsive.keys()) {
@@ -92,7 +94,7 @@ export class TrafficMonitor implements TrafficReader {
     return this.#checker ? this.#checker.failedVisits.of(service) : 'unknown';
   }
 
-  /** Calls `listener` when `failedVisit` may have another result, or a task becomes unresponsive. Returns a function that unsubscribes. */
+  /** Calls `listener` when `failedVisit` may have another result, a task becomes unresponsive, or a queue rejects requests. Returns a function that unsubscribes. */
   onVisit(listener: (serviceId: string) => void): () => void {
     this.#visitListeners.add(listener);
     return () => this.#visitListeners.delete(listener);

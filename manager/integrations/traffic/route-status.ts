@@ -117,6 +117,9 @@ export function routeStatuses(view: ReadView, traffic: Traffic, service: Service
   });
 }
 
+export const addressOf = ({ hosts: [first], path, serviceName, port }: RouteStatus) =>
+  first ? `${first.host}${path}` : `${serviceName}:${port}`;
+
 /** Returns the recent errors of a route as a fraction of its requests. Static files count for little, because they would hide failing pages. */
 export function errorRatio(traffic: Traffic, { serviceId, name }: RouteStatus): number {
   const window = traffic.recent(serviceId, WINDOW_MS, { route: name });

@@ -246,6 +246,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'task-unresponsive': PROGRAM,
   'name-not-found': PROGRAM,
   'route-errors': PROGRAM,
+  'requests-rejected': PROGRAM,
   'port-conflict': PROGRAM,
   'drain-stalled': PROGRAM,
   'manager-unreachable': HOST,

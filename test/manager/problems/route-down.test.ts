@@ -230,6 +230,21 @@ test('abandoned requests are a warning if the probe passes, or a few requests ar
   }
 });
 
+test('a queue that rejects visitors is named within seconds, until it stops', async (t) => {
+  const { app, run, problems } = await site(t);
+  app.status = 200;
+  const overload = (rejected: number) => () => ({
+    requests: 200,
+    errors: rejected,
+    queue: { waiting: 20, rejected, isSaturated: true },
+  });
+  t.deepEqual(distinct(await run(60, overload(1))), ['']);
+  await run(20, overload(100));
+  t.regex(problems(), /^requests-rejected warning: the request queue of shop\.test\/ rejects/);
+  await run(45, () => ({ requests: 100 }));
+  t.is(problems(), '');
+});
+
 test('static files do not hide failing pages, and a few errors among them raise nothing', async (t) => {
   const { run, problems } = await site(t);
   await run(400, () => ({ requests: 1_000, staticFiles: 998, errors: 2 }));
