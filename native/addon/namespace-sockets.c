@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 /* The order matches KINDS in namespace-sockets.ts. */
-enum kind { UDP_LISTENER, TCP_LISTENER, UDP_CLIENT, TCP_CLIENT, NETFILTER, ROUTE, SOCK_DIAG, LINK };
+enum kind { UDP_LISTENER, TCP_LISTENER, UDP_CLIENT, TCP_CLIENT, NETFILTER, ROUTE, SOCK_DIAG, LINK, UDP_SERVER };
 enum { FIXED_ARGUMENTS = 3, MAX_SOCKETS = 4, SOCKET_FLAGS = SOCK_NONBLOCK | SOCK_CLOEXEC };
 
 union address {
@@ -75,6 +75,7 @@ static int create_socket(enum kind kind, int family) {
   switch (kind) {
   case UDP_LISTENER:
   case UDP_CLIENT:
+  case UDP_SERVER:
     return socket(family, SOCK_DGRAM | SOCKET_FLAGS, 0);
   case TCP_LISTENER:
   case TCP_CLIENT:
@@ -103,6 +104,8 @@ static int set_up_socket(int fd, enum kind kind, const struct request *request) 
   case UDP_CLIENT:
     /* Node sets SO_REUSEADDR on the socket. If it were bound after that, two sockets could get the same port. */
     return bind(fd, &unspecified.any, sizeof unspecified);
+  case UDP_SERVER:
+    return enable(fd, IPPROTO_IP, IP_FREEBIND) < 0 ? -1 : bind(fd, &address->any, sizeof *address);
   case TCP_CLIENT:
     return connect(fd, &address->any, sizeof *address) == 0 || errno == EINPROGRESS ? 0 : -1;
   case NETFILTER:

@@ -298,7 +298,7 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     ...setting('http', 'service'),
     format: '`true`, `false`, or a number',
     description:
-      'Lets requests [wait in the proxy](http-routes.md#request-queue) while the tasks are busy. With `true`, the proxy determines how many concurrent requests a task can handle. A number sets how many concurrent requests each proxy sends to each task. The default is `true` for a service that autoscales on latency or concurrency.',
+      'Lets requests [wait in the proxy](http-routes.md#request-queue) while the tasks are busy. With `true`, the proxy limits a task only while requests wait unread in that task. A number sets how many concurrent requests each proxy sends to each task. The default is `true` for a service that autoscales on latency or concurrency.',
   },
   [names.HTTP_INTERNAL_LABEL]: {
     ...setting('http', 'service'),

@@ -7,7 +7,7 @@ import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/
 import type { Assigned } from '../task/assignment-set.ts';
 import { type AppliedRevisions, untilApplied } from '../task/load-balancer-sync.ts';
 import { ProxyInstance, type ProxyInstanceDeps } from './instance.ts';
-import { RouteTable } from './route-table.ts';
+import { type LocalNode, RouteTable } from './route-table.ts';
 import { UnresponsiveTasks, type UnresponsiveTasksDeps } from './unresponsive-tasks.ts';
 
 const RETRY = { firstMs: 250, lastMs: 5_000 };
@@ -17,7 +17,7 @@ const UNLIMITED = Number.POSITIVE_INFINITY;
 
 export type ProxyControllerDeps = ProxyInstanceDeps &
   Pick<UnresponsiveTasksDeps, 'probe'> &
-  Readonly<{ dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'> }>;
+  Readonly<{ dataPlane: Pick<DataPlane, 'appliedRevision' | 'onApplied'>; node: LocalNode }>;
 
 /**
  * Runs the HTTP proxy while the node's assignments ask for one, and keeps it up to date. Its applied revision is the
@@ -157,7 +157,7 @@ export class ProxyController implements AppliedRevisions {
       before.apply(changes, revision);
       return before.hasChanges;
     }
-    this.#table = new RouteTable(ingress.id, settings);
+    this.#table = new RouteTable(ingress.id, settings, this.#deps.node);
     this.#table.apply(assigned.items(), revision);
     this.#mustSendAll = true;
     return true;

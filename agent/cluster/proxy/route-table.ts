@@ -8,7 +8,7 @@ import { isInternal } from '../../../shared/model/http/internal-routes.ts';
 import { parseKey } from '../../../shared/topics/keys.ts';
 import { isIpv4 } from '../../network/model/names.ts';
 import type { Diversions } from '../../network/proxy/attachment.ts';
-import type { ProxiedService, ProxyUpdate } from '../../network/proxy/types.ts';
+import { LOCAL_TASKS, type ProxiedService, type ProxyUpdate } from '../../network/proxy/types.ts';
 import { idOf, kindOf, valueOfKind } from '../task/assignment-set.ts';
 import { withoutAvoided } from './backends.ts';
 
@@ -21,6 +21,9 @@ export type PendingUpdate = Readonly<{
   diversions: Diversions;
   kernelRevision: number;
 }>;
+
+/** This node, and the source addresses with which its tasks connect to the host. */
+export type LocalNode = Readonly<{ nodeId: string; localRange: string }>;
 
 /** A map that records which keys have changed. */
 class TrackedMap<V> {
@@ -52,6 +55,11 @@ export class RouteTable {
   readonly #serviceOf = new Map<string, string>();
   /** The endpoints on the ingress network, by service ID and task ID. */
   readonly #endpoints = new Map<string, Map<string, Dated<Endpoint>>>();
+  readonly #node: LocalNode;
+  /** The underlay addresses of the nodes, by ID. */
+  readonly #hosts = new Map<string, string>();
+  /** The endpoints of this node's tasks on other networks, by key. */
+  readonly #local = new Map<string, Endpoint>();
   /** The IDs of the node's networks. */
   readonly #networks = new Set<string>();
   /** The services whose calls pass through the proxies, by ID. */
@@ -63,7 +71,8 @@ export class RouteTable {
   #settings: HttpIngressSettings;
   #haveSettingsChanged = true;
 
-  constructor(networkId: string, settings: HttpIngressSettings) {
+  constructor(networkId: string, settings: HttpIngressSettings, node: LocalNode) {
+    this.#node = node;
     this.networkId = networkId;
     this.#settings = settings;
   }
@@ -89,6 +98,7 @@ export class RouteTable {
 
   apply(changes: Iterable<AssignmentChange>, revision: number): void {
     const endpointPrefix = `endpoint/${this.networkId}/`;
+    const movedHosts = new Set<string>();
     for (const { key, item } of changes) {
       const id = idOf(key);
       switch (kindOf(key)) {
@@ -103,6 +113,9 @@ export class RouteTable {
           this.#networks[item === undefined ? 'delete' : 'add'](id);
           this.#diversions = undefined;
           break;
+        case 'host':
+          if (this.#setHost(id, valueOfKind('host', item)?.dataPathAddress)) movedHosts.add(id);
+          break;
         case 'certificate':
           this.#certificates.set(id, valueOfKind('certificate', item));
           break;
@@ -110,10 +123,14 @@ export class RouteTable {
           this.#challenges.set(id, valueOfKind('challenge', item)?.keyAuthorization);
           break;
         case 'endpoint':
-          if (!key.startsWith(endpointPrefix)) break;
-          this.#setEndpoint(idOf(id), valueOfKind('endpoint', item), revision);
+          if (key.startsWith(endpointPrefix))
+            this.#setEndpoint(idOf(id), valueOfKind('endpoint', item), revision);
+          else this.#setLocal(key, valueOfKind('endpoint', item));
       }
     }
+    for (const [serviceId, endpoints] of movedHosts.size > 0 ? this.#endpoints : [])
+      if (endpoints.values().some(({ value }) => movedHosts.has(value.nodeId)))
+        this.touch(serviceId);
   }
 
   /** Returns a service with all of its backends, including the avoided ones. */
@@ -130,6 +147,7 @@ export class RouteTable {
     return {
       routes: closing ? { ...routes, routes: [...routes.routes, ...closing] } : routes,
       backends,
+      ownAddresses: this.#ownAddresses(serviceId, backends.keys()),
     };
   }
 
@@ -155,9 +173,45 @@ export class RouteTable {
     const certificates = this.#certificates.take(complete);
     const challenges = this.#challenges.take(complete);
     const settings = this.#settings;
-    const update = { complete, settings, services, certificates, challenges };
+    const update = {
+      complete,
+      settings,
+      localRange: this.#node.localRange,
+      services,
+      certificates,
+      challenges,
+    };
     this.#diversions ??= diversionsOf(this.#networks, this.#internal.values());
     return { update, diversions: this.#diversions, kernelRevision };
+  }
+
+  /** A task reaches a host name with its node's address, and an internal route with its own. */
+  #ownAddresses(serviceId: string, backends: Iterable<string>): string[] {
+    const addresses = new Set<string>();
+    for (const taskId of backends) {
+      const nodeId = this.#endpoints.get(serviceId)?.get(taskId)?.value.nodeId ?? '';
+      addresses.add(nodeId === this.#node.nodeId ? LOCAL_TASKS : (this.#hosts.get(nodeId) ?? ''));
+    }
+    for (const each of this.#internal.has(serviceId) ? this.#local.values() : [])
+      if (each.serviceId === serviceId) addresses.add(each.address);
+    return [...addresses].filter((each) => each === LOCAL_TASKS || isIpv4(each)).sort();
+  }
+
+  /** Reports whether the address has changed. */
+  #setHost(nodeId: string, address: string | undefined): boolean {
+    const before = this.#hosts.get(nodeId);
+    if (address === undefined) this.#hosts.delete(nodeId);
+    else this.#hosts.set(nodeId, address);
+    return address !== before;
+  }
+
+  #setLocal(key: string, endpoint: Endpoint | undefined): void {
+    const before = this.#local.get(key);
+    const now = endpoint?.nodeId === this.#node.nodeId ? endpoint : undefined;
+    if (now === undefined) this.#local.delete(key);
+    else this.#local.set(key, now);
+    const { serviceId = '' } = now ?? before ?? {};
+    if (before?.address !== now?.address && this.#internal.has(serviceId)) this.touch(serviceId);
   }
 
   #setRoutes(serviceId: string, value: ServiceRoutes | undefined, revision: number): void {
@@ -184,7 +238,7 @@ export class RouteTable {
     }
     if (ofService.size === 0) this.#endpoints.delete(serviceId);
     else this.#endpoints.set(serviceId, ofService);
-    if (backendAddress(before?.value) !== backendAddress(now)) this.touch(serviceId);
+    if (backendOf(before?.value) !== backendOf(now)) this.touch(serviceId);
   }
 }
 
@@ -203,6 +257,8 @@ function isBackend({ ready, address }: Endpoint): boolean {
   return ready && isIpv4(address);
 }
 
-function backendAddress(endpoint: Endpoint | undefined): string | undefined {
-  return endpoint !== undefined && isBackend(endpoint) ? endpoint.address : undefined;
+function backendOf(endpoint: Endpoint | undefined): string | undefined {
+  return endpoint !== undefined && isBackend(endpoint)
+    ? `${endpoint.address} ${endpoint.nodeId}`
+    : undefined;
 }

@@ -2,6 +2,7 @@ import { PROBE_UDP_LENGTH } from '../../../shared/model/network/overlay-probe.ts
 import { type Family, IPV4 } from '../model/family.ts';
 import { hash32 } from '../model/hash.ts';
 import {
+  BACKLOG_PORT,
   CONTAINER_LINK_PREFIX,
   containerLink,
   GATEWAY_LINK,
@@ -176,10 +177,7 @@ export function networkTable(kind: {
         hook: 'type nat hook prerouting priority -100',
         rules: [
           ...(calls?.pre ?? []),
-          // Tasks trust the headers of the HTTP proxy, so a client of a published port must not have its address.
-          ...(ingress && family.version === 4
-            ? [`${FROM_HOST} ip saddr ${family.proxy} drop`]
-            : []),
+          ...(ingress && family.version === 4 ? fromProxyRules(family) : []),
           `${published} dnat ${ip} to ${protocol} . th dport map @ports`,
           ...(ingress ? [`${published} ${protocol} . th dport vmap @pub`] : []),
           `ct mark != ${OUTBOUND_MARK} ${ip} daddr vmap @svc`,
@@ -241,8 +239,16 @@ function ingressSets({ ip, addressType, protocol, version }: Family): string[] {
 /** Lets the HTTP proxy connect only to the tasks of services with routes, and lets no task connect to the proxy. */
 const proxyRules = ({ proxy }: Family) => [
   `${FROM_PROXY} meta l4proto tcp ip daddr @routed return`,
+  `${FROM_PROXY} udp dport ${BACKLOG_PORT} ip daddr @routed return`,
   `${FROM_PROXY} goto refuse`,
   `ip daddr ${proxy} goto refuse`,
+];
+
+const fromProxyRules = ({ proxy, networkInner }: Family) => [
+  // Tasks trust the headers of the HTTP proxy, so a client of a published port must not have its address.
+  `${FROM_HOST} ip saddr ${proxy} drop`,
+  // shoald answers the queries for the backlog of a local task.
+  `udp dport ${BACKLOG_PORT} ip saddr ${proxy} ip daddr . ip daddr @hairpin dnat to ${networkInner}`,
 ];
 
 function ingressChains(family: Family, ranges: readonly number[]): TableShape['chains'] {

@@ -64,6 +64,8 @@ export const CALL_MARK = 3;
  * The mesh sends its TCP and UDP probes to the same port.
  */
 export const PROBE_PORT = 1;
+/** The UDP port of a task's ingress address at which the task's node answers the proxies' queries for its backlog. */
+export const BACKLOG_PORT = 2;
 /** The DNS server in containers' /etc/resolv.conf. It matches Docker's address because images hard-code it. */
 export const CONTAINER_NAMESERVER = '127.0.0.11';
 /** The port on which that server listens. IANA assigns no service to it. An ephemeral port would occasionally collide with one that the container binds later. */

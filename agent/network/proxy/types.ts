@@ -11,13 +11,20 @@ import type { HeldConnections } from '../model/types.ts';
 export type ProxiedService = Readonly<{
   routes: ServiceRoutes;
   backends: ReadonlyMap<string, string>;
+  /** The source addresses of the requests that the service's own tasks send. See `LOCAL_TASKS`. */
+  ownAddresses?: readonly string[];
 }>;
+
+/** Stands for all addresses in `ProxyUpdate.localRange`. */
+export const LOCAL_TASKS = 'local';
 
 /** A change of the proxy's desired state. A removed entry has the value undefined. */
 export type ProxyUpdate = Readonly<{
   /** If true, the update lists the whole state, and entries that it does not list are removed. */
   complete: boolean;
   settings: HttpIngressSettings;
+  /** The source addresses with which this node's tasks connect to the host. */
+  localRange?: string;
   /** By service ID. */
   services: ReadonlyMap<string, ProxiedService | undefined>;
   /** By host name. */
@@ -40,6 +47,18 @@ export type TaskCounters = Readonly<{
 
 /** Without a path, the task must not receive a request. */
 export type TaskProbe = Readonly<Omit<Probe, 'path'> & { path: string | undefined }>;
+
+/** A task, with the address and port at which it receives a route's requests. */
+export type RoutedTask = Readonly<{ taskId: string; address: string; port: number }>;
+
+/** The numbers of requests that wait unread in tasks, as their nodes report them. */
+export interface Backlogs {
+  /** Sends a query for each task. Throws if the proxy's namespace is missing. */
+  ask(tasks: readonly RoutedTask[]): void;
+  /** Returns the reports since the previous call, by task ID. */
+  take(): ReadonlyMap<string, number>;
+  close(): void;
+}
 
 /** Configures the proxy process and reads its measurements. */
 export interface HttpProxy {

@@ -5,7 +5,7 @@ import { ceil } from '../ratio.ts';
 import type { Trial } from '../trial/objective.ts';
 import { demandOf, hasMoreDemand } from './comparison.ts';
 import type { Measurement, RouteWindow, Situation } from './windows.ts';
-import { ENOUGH, FEW, MARGIN, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
+import { FEW, MARGIN, noiseOf, pointOf, RARE, UTILIZATION } from './windows.ts';
 
 /** The time in which the tasks should work off the requests that wait. */
 export const DRAIN_S = 8;
@@ -74,9 +74,8 @@ export function withStep(state: State, trial: Partial<Trial>, now: Measurement, 
   const known = showsCapacity && measured >= UNDERUSED * atLeast ? measured : limitRate;
   const capacity = known > 0 && needOf(before, known) > ready ? known : undefined;
   const growth = Math.min(GROWTH.max, Math.max(GROWTH.min, needOf(before, atLeast || 1) / ready));
-  // A small service shows its burst late and by few requests, so a single task would come too late. Held requests are no burst.
-  const isAwake = s.nowMs - state.wokenAtMs > s.windows.stable.lengthMs;
-  const least = isAwake && before.waiting && demandOf(before) < ENOUGH ? ready + 3 : 0;
+  // A queue's first samples have few requests, so a single task could come too late.
+  const least = before.waiting && !capacity ? ready + 3 : 0;
   const replicas = Math.max(least, ceil(capacity ? needOf(before, capacity) : growth * ready));
   // The tasks look too quick in a queue's first second, when static files overtake the pages, and by chance in a shorter sample.
   const isReliable = !before.waiting || (trial.before && (before.windowMs ?? 0) > 900);

@@ -68,10 +68,6 @@ export class Containers {
     return { id, host: this.#cluster.host(1).address, port };
   }
 
-  async pidOf({ id }: Container): Promise<number> {
-    return (await this.#call<{ State: { Pid: number } }>('GET', `${id}/json`)).State.Pid;
-  }
-
   async cpuTimeNs({ id }: Container): Promise<number> {
     type Stats = Readonly<{ cpu_stats: { cpu_usage: { total_usage: number } } }>;
     const stats = await this.#call<Stats>('GET', `${id}/stats?stream=0&one-shot=1`);

@@ -1,5 +1,5 @@
 /** Prints the backlog and the CPU throttling of each server under normal load and in an overload. See README.md. Requires root. */
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { Agent } from 'node:http';
 import { tmpdir } from 'node:os';
@@ -9,6 +9,7 @@ import {
   cgroupFile,
   cgroupMounts,
 } from '../../../agent/containers/runtime/cgroups/io/cgroup-files.ts';
+import { readTextOrEmpty } from '../../../agent/host/process/io/processes.ts';
 import { readBacklog } from '../../../agent/network/proxy/backlog/io/read-backlog.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { LAUNCHER, systemsOf } from '../compare/systems.ts';
@@ -22,8 +23,16 @@ import { send } from './visitors.ts';
 const LOADS = [0.5, 3];
 const SECONDS = 6;
 const SAMPLE_MS = 250;
+/** With these headers, a request is about as long as one from the proxy. */
+const HEADERS = { 'x-padding': 'x'.repeat(120) };
 /** An overload is recognized at about this backlog. */
 const VISIBLE = 8;
+
+/** Returns a process of a container. The PID in the API is that of the host's own PID namespace. */
+function pidIn(containerId: string): number {
+  const isInside = (name: string) => readTextOrEmpty(`/proc/${name}/cgroup`).includes(containerId);
+  return Number(readdirSync('/proc').find(isInside));
+}
 
 function throttledPeriods(pid: number): number {
   const groups = readFileSync(`/proc/${pid}/cgroup`, 'utf8');
@@ -36,7 +45,7 @@ function throttledPeriods(pid: number): number {
 async function record(containers: Containers, app: AppName, rate: number): Promise<string[]> {
   const container = await containers.start(app, 0);
   await awaitResponse(container, 30_000);
-  const pid = await containers.pidOf(container);
+  const pid = pidIn(container.id);
   const agent = new Agent({ keepAlive: true });
   const random = new SeededRandom(1);
   const startMs = performance.now();
@@ -45,21 +54,25 @@ async function record(containers: Containers, app: AppName, rate: number): Promi
   const visit = async (atMs: number) => {
     await sleepUntil(atMs);
     open++;
-    await send({ ...container, path: '/page', agent }, 60_000);
+    await send({ ...container, path: '/page', headers: HEADERS, agent }, 60_000);
     open--;
   };
-  for (let atMs = 0; atMs < SECONDS * 1_000; atMs -= (Math.log(1 - random.next()) * 1_000) / rate)
-    void visit(atMs);
+  const gapMs = () => (-Math.log(1 - random.next()) * 1_000) / rate;
+  for (let atMs = 0; atMs < SECONDS * 1_000; atMs += gapMs()) void visit(atMs);
   const samples = [];
   for (let atMs = SAMPLE_MS; atMs <= SECONDS * 1_000; atMs += SAMPLE_MS) {
     await sleepUntil(atMs);
-    const backlog = await readBacklog(`/proc/${pid}/ns/net`, 8080);
+    const backlog = readBacklog(`/proc/${pid}/ns/net`, 8080);
     samples.push({ atMs, open, backlog, throttled: throttledPeriods(pid) });
   }
   agent.destroy();
   await containers.remove(container);
   const late = samples.slice(samples.length / 2 - 1);
-  const median = (of: 'open' | 'backlog') => percentile(late.map((each) => each[of]), 0.5);
+  const median = (of: 'open' | 'backlog') =>
+    percentile(
+      late.map((each) => each[of]),
+      0.5,
+    );
   // The kernel's period is 100 ms.
   const throttled = ((late.at(-1)?.throttled ?? 0) - (late[0]?.throttled ?? 0)) / (5 * SECONDS);
   return [
@@ -72,13 +85,16 @@ async function record(containers: Containers, app: AppName, rate: number): Promi
 
 const apps = (process.argv.length > 2 ? process.argv.slice(2) : Object.keys(APPS)) as AppName[];
 const unknown = apps.find((app) => !(app in APPS));
-if (unknown) throw new Error(`unknown app "${unknown}": choose from ${Object.keys(APPS).join(', ')}`);
+if (unknown)
+  throw new Error(`unknown app "${unknown}": choose from ${Object.keys(APPS).join(', ')}`);
 const directory = await mkdtemp(`${tmpdir()}/shoal-signals-`);
 for (const { cluster } of systemsOf([])) {
   try {
     await cluster.up(1, 1, '--root', LAUNCHER);
     const containers = new Containers(cluster, await loadImage(cluster, directory));
-    console.log(`| app | pages per second | open requests | backlog, median / highest | ms until a backlog of ${VISIBLE} | throttled periods |`);
+    console.log(
+      `| app | pages per second | open requests | backlog, median / highest | ms until a backlog of ${VISIBLE} | throttled periods |`,
+    );
     console.log('|---|---|---|---|---|---|');
     for (const [app, { capacity }] of await calibrate(containers, apps)) {
       const rows = LOADS.map(async (load) => {

@@ -156,7 +156,7 @@ export function createTaskRuntime(
 ) {
   const { flags } = parts;
   const ranges = nodeRanges(flags, record.addressRanges);
-  const { proxy: proxyAddress } = linkAddresses(ranges, 4);
+  const { proxy: proxyAddress, natRange } = linkAddresses(ranges, 4);
   const dataPlane = new LinuxDataPlane({
     ranges,
     nodeId: record.nodeId,
@@ -186,12 +186,14 @@ export function createTaskRuntime(
   const proxy = new ProxyController({
     ...proxyDeps,
     address: proxyAddress,
+    node: { nodeId: record.nodeId, localRange: natRange },
     dataPlane,
     accessLog: parts.accessLog,
     launcher: new ProxyLauncher({ ...proxyDeps, program, directory, place: parts.detachedCommand }),
     open: async (process, onHeld, onProblem, onWaiting) => {
       const { openHaproxy } = await import('../../../network/proxy/haproxy/io/open-haproxy.ts');
-      return openHaproxy({ ...proxyDeps, process, onHeld, onProblem, onWaiting });
+      const { netnsPath } = probePaths;
+      return openHaproxy({ ...proxyDeps, netnsPath, process, onHeld, onProblem, onWaiting });
     },
     probe: (...request) => probeTask(probePaths, ...request),
     send: (samples) => managers?.sendSamples(samples),

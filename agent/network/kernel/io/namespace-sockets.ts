@@ -16,6 +16,7 @@ const KINDS = [
   'route',
   'sock-diag',
   'link',
+  'udp-server',
 ] as const;
 type Kind = (typeof KINDS)[number];
 
@@ -35,6 +36,7 @@ let listeners: Map<number, () => void> | undefined;
  * Creates non-blocking sockets in the network namespace at `path` and returns their descriptors. An open socket keeps its namespace alive.
  *
  * - A listener is bound to `address` on `lo`. If `port` is in use, the listener gets an ephemeral port.
+ * - A UDP server is bound to `address` and `port`, and receives on all links.
  * - A UDP client is bound to an ephemeral port in the family of `address`. A TCP client is connecting to `address` and `port`.
  * - `netfilter`, `route` and `sock-diag` are netlink sockets.
  * - `link` sends Ethernet frames on the link whose name is `address`, and receives the ARP frames there, except requests.

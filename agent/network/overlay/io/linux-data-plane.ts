@@ -26,6 +26,7 @@ import { taskWithoutIpv6, withoutIpv6 } from '../../model/without-ipv6.ts';
 import { LinuxProbeLinks } from '../../paths/io/probe-links.ts';
 import { Responder, type ResponderCommand } from '../../paths/io/responder.ts';
 import { PathProber } from '../../paths/prober.ts';
+import { BacklogReporter } from '../../proxy/backlog/io/reporter.ts';
 import { NetworkController } from '../data-plane.ts';
 import { WireGuard } from './wireguard.ts';
 
@@ -61,6 +62,7 @@ export class LinuxDataPlane extends NetworkController {
   readonly paths: PathProber;
   readonly #sweeper: ConnectionSweeper;
   readonly #responder: Responder | undefined;
+  readonly #backlogs: BacklogReporter;
   readonly #dns: DnsResolvers;
   readonly #directory: Directory;
   readonly #hasIpv6 = hasIpv6();
@@ -78,6 +80,7 @@ export class LinuxDataPlane extends NetworkController {
     const links = new LinuxProbeLinks(NETNS_DIR, log);
     const paths = new PathProber({ nodeId, networkInner, links, clock, log });
     const responder = command && new Responder({ command, clock, log });
+    const backlogs = new BacklogReporter({ ...families[0], clock, log });
     const sweeper = new ConnectionSweeper({
       table: new LinuxConnectionTable({ netnsDir: NETNS_DIR, families, proxyPorts }),
       requestRun: () => this.reconcileSoon(),
@@ -110,9 +113,11 @@ export class LinuxDataPlane extends NetworkController {
       beforeApply: (view, diff, tasks) => sweeper.run(view, diff, paths.silent, tasks),
       afterApply: (view, diff, own) => {
         paths.follow(view, diff, own.hostAddress);
-        if (!own.isApplied || (!own.hasTasks && responder?.netnsPath === undefined)) return;
+        if (!own.isApplied) return;
         const ingress = view.slices.values().find(({ isIngress }) => isIngress);
-        responder?.setNamespace(ingress && `${NETNS_DIR}/${networkNamespace(ingress.network.id)}`);
+        const path = ingress && `${NETNS_DIR}/${networkNamespace(ingress.network.id)}`;
+        if (own.hasTasks || responder?.netnsPath !== undefined) responder?.setNamespace(path);
+        backlogs.setNamespace(own.hasTasks ? path : undefined);
       },
       onNames: async (view, tasks, diff) => {
         directory.update(view, tasks, diff);
@@ -126,6 +131,7 @@ export class LinuxDataPlane extends NetworkController {
     this.paths = paths;
     this.#sweeper = sweeper;
     this.#responder = responder;
+    this.#backlogs = backlogs;
     paths.onChange(() => this.reconcileSoon());
     this.#dns = dns;
     this.encryption = encryption;
@@ -181,7 +187,7 @@ export class LinuxDataPlane extends NetworkController {
   }
 
   override async removeAll(): Promise<void> {
-    this.#responder?.setNamespace(undefined);
+    this.#stopAnswering();
     await super.removeAll();
     this.#dns.stopAll();
     await this.#stopWatching();
@@ -195,8 +201,13 @@ export class LinuxDataPlane extends NetworkController {
     await this.#stopWatching();
   }
 
-  async #stopWatching(): Promise<void> {
+  #stopAnswering(): void {
     this.#responder?.setNamespace(undefined);
+    this.#backlogs.setNamespace(undefined);
+  }
+
+  async #stopWatching(): Promise<void> {
+    this.#stopAnswering();
     this.paths.close();
     await this.#sweeper.close();
   }

@@ -2,6 +2,7 @@ import { ACME_PATH } from './challenge-rules.ts';
 import { GATE_RULE } from './gate-rules.ts';
 import type { Layout } from './layout.ts';
 import { field, found } from './rule-syntax.ts';
+import { originRules, ownTaskRule } from './task-rules.ts';
 
 type Scheme = 'http' | 'https';
 
@@ -33,9 +34,11 @@ export function clientRules(scheme: Scheme, layout: Layout): string[] {
     `tcp-request connection expect-proxy layer4 if ${isPeer('protocol-peers')}`,
     `tcp-request session set-var(sess.trusted) bool(1) if ${isPeer('header-peers')}`,
     'tcp-request session set-var-fmt(sess.client) %[src]',
+    ...originRules(layout),
     GATE_RULE,
     `http-request set-var(txn.backend) req.fhdr(host),field(1,:),map(${layout.map(`direct-${scheme}`)}) unless ${SUPPLIED} || ${invalidPort} || ${found('req.hdr(upgrade)')} || { path_beg ${ACME_PATH} }`,
     `http-request set-var(txn.backend) ${field(`direct-${scheme}`, route)} if { var(txn.backend) -m str ${BY_PATH} } ${hasOneSpelling}`,
+    ownTaskRule(layout),
     `http-request add-header x-forwarded-for %[var(sess.client)] if ${direct}`,
     `http-request add-header x-real-ip %[var(sess.client)] if ${direct}`,
     `http-request add-header x-forwarded-proto ${scheme} if ${direct}`,
@@ -45,6 +48,8 @@ export function clientRules(scheme: Scheme, layout: Layout): string[] {
     `http-request del-header connection if ${direct}`,
     `http-request allow if ${direct}`,
 
+    // A tunnel or another proxy can have the same address as the route's tasks.
+    `http-request set-var(txn.forwarded) bool(1) if ${SUPPLIED}`,
     ...addressRules(layout),
     ...forwardingRules(scheme),
     ...UPGRADE_RULES,

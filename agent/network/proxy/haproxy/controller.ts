@@ -125,7 +125,7 @@ export class HaproxyController implements Haproxy {
       run: this.#run,
       inTurn: (work) => this.#queue.run(work),
       isReady: () => this.#worker !== undefined && this.#reload === undefined,
-      timeoutMsOf: (backend) => this.#desired?.state.useOf(backend)?.timeoutMs ?? Infinity,
+      taskOf: (backend, server) => this.#desired?.state.taskOf(backend, server),
     });
   }
 

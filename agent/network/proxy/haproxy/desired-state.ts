@@ -1,7 +1,6 @@
-import type { HttpIngressSettings } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { normalizeRange } from '../../../../shared/model/http/option-parsers.ts';
-import type { ProxiedService, ProxyUpdate } from '../types.ts';
+import { LOCAL_TASKS, type ProxiedService, type ProxyUpdate, type RoutedTask } from '../types.ts';
 import { ACCESS_LOG_KEY } from './access-log.ts';
 import type { BackendPool } from './backend-pool.ts';
 import { DEFAULT_CERTIFICATE } from './certificate-list.ts';
@@ -18,7 +17,6 @@ export type BackendUse = Readonly<{
   route: string;
   canary: boolean;
   isHolding: boolean;
-  timeoutMs: number;
 }>;
 
 /** Converts updates to tables. The cost of an update depends on the services and host names that it changes. */
@@ -43,9 +41,10 @@ export class DesiredState {
   }
 
   /** Applies everything except the certificates. With the worker's capacity, routes that need slow work are postponed. */
-  update({ complete, settings, services, challenges }: ProxyUpdate, capacity?: Capacity): void {
+  update(update: ProxyUpdate, capacity?: Capacity): void {
+    const { complete, services, challenges } = update;
     this.staging.beginStep();
-    this.tables.replace('settings', settingsEntries(settings));
+    this.tables.replace('settings', settingsEntries(update));
     if (complete) {
       for (const id of this.staging.ids())
         if (!services.has(id)) this.#admit(id, undefined, capacity);
@@ -67,21 +66,33 @@ export class DesiredState {
   }
 
   useOf(backend: string): BackendUse | undefined {
-    const [serviceId = '', route, group] = this.tables.of('owners').get(backend)?.split('/') ?? [];
-    const plan = this.#plans.get(serviceId)?.find((each) => each.route.name === route);
+    const { serviceId, group, plan } = this.#ownerOf(backend);
     return (
       plan && {
         serviceId,
         route: plan.route.name,
         canary: group === 'canary' || plan.isAllCanary,
         isHolding: plan.isHolding,
-        timeoutMs: plan.route.timeoutMs,
       }
     );
   }
 
+  taskOf(backend: string, server: string): RoutedTask | undefined {
+    const key = `${backend}/${server}`;
+    const taskId = this.#ownerOf(backend).plan?.tasks.get(key);
+    const [, address, port] =
+      /^([\d.]+):(\d+)/.exec(this.tables.of('servers').get(key) ?? '') ?? [];
+    return taskId && address ? { taskId, address, port: Number(port) } : undefined;
+  }
+
   plansOf(serviceId: string): readonly RoutePlan[] {
     return this.#plans.get(serviceId) ?? [];
+  }
+
+  #ownerOf(backend: string) {
+    const [serviceId = '', route, group] = this.tables.of('owners').get(backend)?.split('/') ?? [];
+    const plan = this.#plans.get(serviceId)?.find((each) => each.route.name === route);
+    return { serviceId, group, plan };
   }
 
   #releaseBackends(): void {
@@ -159,11 +170,12 @@ export class DesiredState {
   }
 }
 
-function settingsEntries(settings: HttpIngressSettings): Entry[] {
+function settingsEntries({ settings, localRange }: ProxyUpdate): Entry[] {
   const peers = settings.proxyProtocol ? 'protocol-peers' : 'header-peers';
   const entries = settings.trustedProxies
     .flatMap((range) => normalizeRange(range) ?? [])
     .map((range): Entry => [peers, range, '1']);
+  if (localRange) entries.push(['local-range', localRange, LOCAL_TASKS]);
   if (settings.accessLog) entries.push(['settings', ACCESS_LOG_KEY, '1']);
   if (settings.httpsPort !== 0 && settings.httpsPort !== 443) {
     entries.push(['settings', 'https-port', `:${settings.httpsPort}`]);

@@ -112,7 +112,7 @@ core.register_converters("count-unanswered", function(values)
   if is_abandoned and was_waiting then
     record_left(backend)
   elseif sent ~= "" and (is_abandoned or reply == "504") then
-    record_event(backend, "abandoned " .. server .. " " .. now - math.max(tonumber(sent), tonumber(received) or 0))
+    record_event(backend, "abandoned " .. server)
   end
   return ""
 end)

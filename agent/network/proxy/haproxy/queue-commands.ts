@@ -1,7 +1,6 @@
 // Reads the state of request queues from a worker, and converts policies to commands.
 
 import type { QueuePolicy, QueueReading } from '../queue/types.ts';
-import { TIMED_PER_SECOND } from './backend-rules.ts';
 import type { Layout } from './layout.ts';
 import { arrivalsOf, increase } from './outcomes.ts';
 import { ADMITTED_SCALE, NO_LIMIT, TAKE_QUEUE } from './queue-rules.ts';
@@ -19,12 +18,8 @@ type Row = Readonly<{
 
 type QueueStats = Readonly<{ backend: Row | undefined; servers: ReadonlyMap<string, Row> }>;
 
-type QueueEvents = Readonly<{
-  left: number;
-  /** `rate` is the request rate from which the timed requests were chosen. */
-  served: readonly Readonly<{ server: string; ms: number; rate: number; isFile: boolean }>[];
-  abandoned: readonly Readonly<{ server: string; ms: number }>[];
-}>;
+/** The counts of `left`, and of `slow SERVER` and `abandoned SERVER`. */
+type QueueEvents = ReadonlyMap<string, number>;
 
 /** The state of one backend. `policy` is its value in `Layout.policies`. */
 export type Snapshot = QueueStats &
@@ -78,22 +73,12 @@ export function parseQueueStats(output: string): QueueStats {
 
 /** Parses the output of `TAKE_QUEUE`. */
 export function parseQueueEvents(output: string): QueueEvents {
-  return {
-    left: output.match(/^left$/gm)?.length ?? 0,
-    served: Array.from(
-      output.matchAll(/^served (\w+) (\d+) (\d+)( file)?$/gm),
-      ([, server = '', ms, rate, file]) => ({
-        server,
-        ms: Number(ms),
-        rate: Number(rate),
-        isFile: file !== undefined,
-      }),
-    ),
-    abandoned: Array.from(output.matchAll(/^abandoned (\w+) (\d+)$/gm), ([, server = '', ms]) => ({
-      server,
-      ms: Number(ms),
-    })),
-  };
+  return new Map(
+    Array.from(output.matchAll(/^(\d+) (.+)$/gm), ([, count, event = '']) => [
+      event,
+      Number(count),
+    ]),
+  );
 }
 
 /** Returns the number of requests that wait for a particular server. */
@@ -105,14 +90,8 @@ export function readingOf(
   before: Snapshot,
   now: Snapshot,
   elapsedMs: number,
-): Omit<QueueReading, 'timeoutMs'> {
-  const { left, served, abandoned } = now.events;
-  const { pages = [], files = [] } = Object.groupBy(served, ({ isFile }) =>
-    isFile ? 'files' : 'pages',
-  );
-  const [servedBy, filesBy, abandonedBy] = [pages, files, abandoned].map((events) =>
-    Map.groupBy(events, ({ server }) => server),
-  );
+  backlogOf: (server: string) => number,
+): QueueReading {
   const tasks = new Map(
     enabledServers(now).map(([name, { active, begun, responses }]) => [
       name,
@@ -120,15 +99,14 @@ export function readingOf(
         active,
         sent: increase(before.servers.get(name)?.begun, begun),
         responses: increase(before.servers.get(name)?.responses, responses),
-        latenciesMs: servedBy?.get(name)?.map(({ ms }) => ms) ?? [],
-        filesMs: filesBy?.get(name)?.map(({ ms }) => ms) ?? [],
-        abandonedMs: abandonedBy?.get(name)?.map(({ ms }) => ms) ?? [],
+        slow: now.events.get(`slow ${name}`) ?? 0,
+        abandoned: now.events.get(`abandoned ${name}`) ?? 0,
+        backlog: backlogOf(name),
       },
     ]),
   );
   // A request stays in the table `held` after its release.
   const held = tasks.size === 0 ? (now.held?.current ?? 0) : 0;
-  const weights = served.reduce((sum, { rate }) => sum + Math.max(1, rate / TIMED_PER_SECOND), 0);
   return {
     elapsedMs,
     arrived: arrivalsOf(
@@ -137,8 +115,7 @@ export function readingOf(
       now.held,
     ),
     waiting: (now.backend?.queued ?? 0) + boundOf(now) + held,
-    left,
-    weight: served.length > 0 ? weights / served.length : 1,
+    left: now.events.get('left') ?? 0,
     tasks,
   };
 }

@@ -3,6 +3,7 @@ import { messageOf } from '../../../../shared/errors.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { RequestQueue } from '../queue/request-queue.ts';
 import type { QueuePolicy } from '../queue/types.ts';
+import type { Backlogs, RoutedTask } from '../types.ts';
 import type { Layout } from './layout.ts';
 import {
   boundOf,
@@ -19,13 +20,16 @@ import { backendOf, type Change, type Tables } from './tables.ts';
 
 /** The interval at which a backend is read and its policy is applied. */
 export const TICK_MS = 250;
+/** The time that the nodes get to report backlogs before a tick. A later report counts in the next tick. */
+const REPORT_MS = 50;
 /** A backend is read until it has had no traffic for this time. */
 const IDLE_AFTER_MS = 15_000;
 
-export type QueueRule = Pick<RequestQueue, 'update'>;
+export type QueueRule = Pick<RequestQueue, 'update' | 'watched'>;
 
 export type QueueLoopOptions = Readonly<{
   layout: Layout;
+  backlogs: Backlogs;
   createQueue(fixedLimit: number | undefined): QueueRule;
   /** Called when requests start to wait for a backend. */
   onWaiting(): void;
@@ -39,7 +43,7 @@ export type QueueWorker = Readonly<{
   inTurn(work: () => Promise<void>): Promise<void>;
   /** False during a reload, and while the worker's state is unknown. */
   isReady(): boolean;
-  timeoutMsOf(backend: string): number;
+  taskOf(backend: string, server: string): RoutedTask | undefined;
 }>;
 
 /** A backend that had a policy since the previous sample. `bound` counts the requests that wait for a particular task. */
@@ -58,6 +62,8 @@ type Queue = {
   window: { ticks: number; saturated: number; hadPolicy: boolean };
 };
 
+type Reports = ReturnType<Backlogs['take']>;
+
 const NO_QUEUE: Wanted = { baseLimit: NO_LIMIT, policy: undefined, sinceMs: 0 };
 
 /**
@@ -74,7 +80,8 @@ export class QueueLoop {
   /** Set from the scheduling of a tick until its end. */
   #timer: Timer | undefined;
   #isNewWorker = true;
-  #hasFailed = false;
+  /** The last error that was logged. */
+  #fault: string | undefined;
   #isClosed = false;
 
   constructor(options: QueueLoopOptions, worker: QueueWorker) {
@@ -164,6 +171,7 @@ export class QueueLoop {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#options.backlogs.close();
   }
 
   /** Takes the snapshot as the start of the next reading. Replaces the queue if its route or its setting has changed. */
@@ -203,17 +211,41 @@ export class QueueLoop {
     const held = parseStickTable(output);
     const holding = backends.filter((backend) => held.get(backend)?.current);
     this.notice(holding);
-    await this.#update(holding);
+    await this.#update(holding, new Map());
   }
 
   #schedule(delayMs: number): void {
     if (this.#timer !== undefined || this.#active.size === 0 || this.#isClosed) return;
-    this.#timer = this.#options.clock.after(delayMs, () => void this.#tick());
+    const { clock } = this.#options;
+    const watched = [...this.#active].flatMap(([backend, { rule }]) =>
+      rule.watched.flatMap((server) => this.#worker.taskOf(backend, server) ?? []),
+    );
+    const tickAfter = (ms: number) => clock.after(ms, () => void this.#tick());
+    const ask = () => {
+      this.#timer = tickAfter(REPORT_MS);
+      try {
+        this.#options.backlogs.ask(watched);
+      } catch (error) {
+        this.#warn(error);
+      }
+    };
+    this.#timer =
+      watched.length > 0 ? clock.after(Math.max(0, delayMs - REPORT_MS), ask) : tickAfter(delayMs);
+  }
+
+  #warn(error: unknown): void {
+    const fault = messageOf(error);
+    if (fault !== this.#fault)
+      this.#options.log.warn('cannot update the request queues of the HTTP proxy', {
+        error: fault,
+      });
+    this.#fault = fault;
   }
 
   async #tick(): Promise<void> {
-    const { clock, log } = this.#options;
+    const { clock, backlogs } = this.#options;
     let startMs = clock.monotonicMs();
+    const reports = backlogs.take();
     try {
       await this.#worker.inTurn(async () => {
         if (this.#isClosed || this.#isNewWorker || !this.#worker.isReady()) return;
@@ -222,34 +254,37 @@ export class QueueLoop {
         const due = [...this.#active].filter(
           ([, { readAtMs }]) => startMs - readAtMs >= TICK_MS / 2,
         );
-        await this.#update(due.map(([backend]) => backend));
+        await this.#update(
+          due.map(([backend]) => backend),
+          reports,
+        );
       });
-      this.#hasFailed = false;
     } catch (error) {
-      if (!this.#hasFailed)
-        log.warn('cannot update the request queues of the HTTP proxy', { error: messageOf(error) });
-      this.#hasFailed = true;
+      this.#warn(error);
     }
     this.#timer = undefined;
     this.#schedule(Math.max(0, startMs + TICK_MS - clock.monotonicMs()));
   }
 
-  async #update(backends: readonly string[]): Promise<void> {
+  async #update(backends: readonly string[], reports: Reports): Promise<void> {
     const snapshots = await this.#read(backends);
     for (const [backend, snapshot] of snapshots) {
       const queue = this.#queues.get(backend);
-      if (queue !== undefined) this.#decide(backend, queue, snapshot);
+      if (queue !== undefined) this.#decide(backend, queue, snapshot, reports);
     }
     await this.#apply(snapshots);
   }
 
-  #decide(backend: string, queue: Queue, snapshot: Snapshot): void {
+  #decide(backend: string, queue: Queue, snapshot: Snapshot, reports: Reports): void {
     const { clock, onWaiting } = this.#options;
     const nowMs = clock.monotonicMs();
-    const reading = readingOf(queue.snapshot, snapshot, Math.max(1, nowMs - queue.readAtMs));
+    const backlogOf = (server: string) =>
+      (reports.size > 0 && reports.get(this.#worker.taskOf(backend, server)?.taskId ?? '')) || 0;
+    const elapsedMs = Math.max(1, nowMs - queue.readAtMs);
+    const reading = readingOf(queue.snapshot, snapshot, elapsedMs, backlogOf);
     queue.snapshot = snapshot;
     queue.readAtMs = nowMs;
-    queue.policy = queue.rule.update({ ...reading, timeoutMs: this.#worker.timeoutMsOf(backend) });
+    queue.policy = queue.rule.update(reading);
     // The classes of the order last for 56 hours, and start again whenever no request has one.
     if (reading.waiting === 0) queue.sinceMs = clock.now();
     queue.window.ticks += 1;

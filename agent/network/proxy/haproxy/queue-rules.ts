@@ -1,9 +1,11 @@
 // The rules of routes with a request queue. HAProxy queues a request while all servers have reached their `maxconn`.
 
-import { LONG_POLL_MS } from '../queue/types.ts';
+import { SLOW_MS } from '../queue/types.ts';
 import type { Layout } from './layout.ts';
 import { found, reply } from './rule-syntax.ts';
 
+/** A request that takes longer than this is a long poll. */
+export const LONG_POLL_MS = 10_000;
 /** A limit that is never reached. `maxconn 0` would strand the waiting requests. */
 export const NO_LIMIT = 100_000;
 /** Maximum time in the queue. It is the same for all routes, because a rule cannot change it. */
@@ -13,14 +15,12 @@ export const MAX_WAITING = 10_000;
 /** The share of the admitted requests in a value of `Layout.policies` is a multiple of the inverse of this number. */
 export const ADMITTED_SCALE = 1000;
 
-/** Followed by a backend, prints its measurements since the previous call. `parseQueueEvents` reads the output. */
+/** Followed by a backend, prints the counts of its events since the previous call. `parseQueueEvents` reads the output. */
 export const TAKE_QUEUE = 'take queue';
 /** Keeps the policies in force for `LEASE_MS`. */
 export const RENEW_POLICIES = 'renew policies';
 const LEASE_MS = 4000;
 const LEASE_STEP_MS = 500;
-/** Maximum number of measurements per backend between two calls of `TAKE_QUEUE`. */
-const MAX_EVENTS = 2000;
 
 /**
  * HAProxy orders by class, and then by the time of arrival plus an offset of at most 524 s. For the newest request first,
@@ -79,27 +79,29 @@ export const SENT_RULE = `tcp-response content set-var(txn.sent) date(0,ms) if $
   .map((each) => `${HAS_QUEUE} ${each} ${found('srv_name,set-var(txn.server)')}`)
   .join(' || ')}`;
 
-/** These rules need `txn.start`. The second one runs for every response, and the connection's next request reads its result. */
+/** These rules need `txn.start`, and run for every response. The connection's next request reads `sess.previous_ms`. */
 export const QUEUE_RESPONSE_RULES = [
   'http-response set-var(txn.waited) var(txn.sent),sub(txn.start)',
   `http-response set-var(sess.previous_ms) date(0,ms),sub(txn.sent) if ${IS_SENT}`,
+  `http-response lua.count-slow if ${IS_SENT} { var(sess.previous_ms) -m int gt ${SLOW_MS} }`,
 ];
 
-/** Records the task's latency, and then adds the time in the queue to `txn.latency`. */
-export const QUEUE_LATENCY_RULE = `http-response lua.record-latency if ${IS_SENT}`;
+/** Adds the time in the queue to `txn.latency`. */
+export const QUEUE_LATENCY_RULE =
+  'http-response set-var(txn.latency) var(txn.latency),add(txn.waited) if { var(txn.waited) -m int gt 0 }';
 
 /**
- * Collects the measurements, and lifts the policies if shoald stops renewing them. The other scripts call the local
+ * Counts the events, and lifts the policies if shoald stops renewing them. The other scripts call the local
  * functions. Lua in HAProxy 2.6 cannot access a server that was added at run time, so the script uses the worker's socket.
  */
 export const queueScript = (
   layout: Layout,
 ) => String.raw`local queues = Map.new("${layout.map('queues')}", Map._str)
 local queue_events = {}
-local function record_event(backend, line)
+local function record_event(backend, event)
   local events = queue_events[backend] or {}
   queue_events[backend] = events
-  if #events < ${MAX_EVENTS} then events[#events + 1] = line .. "\n" end
+  events[event] = (events[event] or 0) + 1
 end
 local function record_left(backend)
   if queues:lookup(backend) then record_event(backend, "left") end
@@ -107,15 +109,14 @@ end
 core.register_action("announce", { "http-req" }, function(txn)
   core.Debug("queue " .. txn.f:be_name())
 end)
-core.register_action("record-latency", { "http-res" }, function(txn)
-  local latency = tonumber(txn:get_var("txn.latency"))
-  record_event(txn.f:be_name(), "served " .. txn:get_var("txn.server") .. " " .. latency .. " " .. txn:get_var("txn.rate") .. (txn:get_var("txn.file") and " file" or ""))
-  txn:set_var("txn.latency", latency + math.max(txn:get_var("txn.waited") or 0, 0))
+core.register_action("count-slow", { "http-res" }, function(txn)
+  record_event(txn.f:be_name(), "slow " .. txn:get_var("txn.server"))
 end)
 core.register_cli({ "${TAKE_QUEUE.replace(' ', '", "')}" }, "${TAKE_QUEUE} BACKEND", function(applet, _, _, backend)
-  local events = queue_events[backend] or {}
+  local events, lines = queue_events[backend] or {}, {}
   queue_events[backend] = nil
-  applet:send(table.concat(events))
+  for event, count in pairs(events) do lines[#lines + 1] = count .. " " .. event .. "\n" end
+  applet:send(table.concat(lines))
 end)
 local function ask_worker(command)
   local socket = core.tcp()

@@ -72,21 +72,26 @@ export function planRoute(
 
   const owner = `${serviceId}/${route.name}`;
   const groups = isSplit ? [owner, `${owner}/canary`] : [owner];
-  const separates = separatesWebSockets(route, queuesByDefault);
-  const owners = separates ? [...groups, ...groups.map(webSocketOwner)] : groups;
+  const hasUnlimited = hasUnlimitedBackend(route, queuesByDefault);
+  const owners = hasUnlimited ? [...groups, ...groups.map(unlimitedOwner)] : groups;
   const entries = owners.map((each): Entry => ['owners', acquire(each), each]);
   const backend = acquire(owner);
   const canaryBackend = isSplit ? acquire(`${owner}/canary`) : '';
   const limit = baseLimitOf(route, queuesByDefault);
   for (const each of groups) {
     if (limit !== undefined) entries.push(['queues', acquire(each), `${limit}`]);
-    if (separates) entries.push(['websockets', acquire(each), acquire(webSocketOwner(each))]);
+    if (!hasUnlimited) continue;
+    const [limited, unlimited] = [acquire(each), acquire(unlimitedOwner(each))];
+    // WebSockets count as connections, so a new task would receive every request. A sticky route needs them to balance its clients.
+    if (route.protocol !== 'h2c' && !route.sticky) entries.push(['websockets', limited, unlimited]);
+    for (const address of service.ownAddresses ?? [])
+      entries.push(['own-tasks', `${limited}/${address}`, unlimited]);
   }
   const taskIds = new Map<string, string>();
   for (const { taskId, name, target, isCanary } of servers) {
     const group = isSplit && isCanary ? `${owner}/canary` : owner;
     // The main backend's server releases the held requests, so it is added last.
-    for (const each of separates ? [webSocketOwner(group), group] : [group]) {
+    for (const each of hasUnlimited ? [unlimitedOwner(group), group] : [group]) {
       const key = `${acquire(each)}/${name}`;
       entries.push(['servers', key, target]);
       taskIds.set(key, taskId);
@@ -150,16 +155,12 @@ function baseLimitOf({ queue, redirectTo }: HttpRoute, isDefault = false): numbe
   return Number(queue) || NO_LIMIT;
 }
 
-/**
- * Reports whether the route's WebSockets have their own backend. In a shared one, they count as connections, so a new task
- * would receive every request. A fixed limit includes WebSockets, and a sticky route needs them to balance its clients.
- */
-export function separatesWebSockets(route: HttpRoute, queuesByDefault?: boolean): boolean {
-  const isLearned = baseLimitOf(route, queuesByDefault) === NO_LIMIT;
-  return isLearned && route.protocol !== 'h2c' && !route.sticky;
+/** Reports whether the route has a second backend, for the requests that an automatic limit does not apply to. */
+export function hasUnlimitedBackend(route: HttpRoute, queuesByDefault?: boolean): boolean {
+  return baseLimitOf(route, queuesByDefault) === NO_LIMIT;
 }
 
-export const webSocketOwner = (owner: string) => `${owner}/websockets`;
+export const unlimitedOwner = (owner: string) => `${owner}/unlimited`;
 
 type Fields = { [F in Field]?: string | number | undefined };
 

@@ -12,7 +12,7 @@ import { queueScript } from './queue-rules.ts';
 import { BAD_GATEWAY, GATEWAY_TIMEOUT, RESPONSE_SCRIPT } from './response-rules.ts';
 import { routingRules } from './routing-rules.ts';
 import { FORWARDED_CLIENT_RULE, field, flagList, found, reply } from './rule-syntax.ts';
-import { canaryRules, webSocketRule } from './task-rules.ts';
+import { canaryRules, originRules, ownTaskRule, webSocketRule } from './task-rules.ts';
 
 export type Frontend = 'http' | 'https' | 'relay' | 'internal';
 
@@ -27,6 +27,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
   const isStale = found('var(txn.stale)');
   const isChanged = found('var(txn.changed)');
   const isPlain = `{ var(txn.flags) -m str ${flagList([])} ${flagList(['redirect'])} }`;
+  const isUnforwarded = `!${found('var(txn.forwarded)')}`;
   const isInternal = frontend === 'internal';
   const relay = isInternal ? 'relay-internal' : 'relay';
   return [
@@ -41,6 +42,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     ...optionRules('prepare', layout),
     ...optionRules('redirect', layout),
     webSocketRule(layout, isPlain),
+    ownTaskRule(layout, `${isPlain} ${isUnforwarded}`),
     `http-request allow if ${isPlain}`,
     ...(isInternal ? [] : [FORWARDED_CLIENT_RULE]),
     `http-request set-var(txn.owner) var(txn.backend),map(${layout.map('owners')})`,
@@ -53,6 +55,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
     'http-request set-var(txn.stale) bool(1) if { stopping }',
     `http-request allow if ${isStale}`,
     webSocketRule(layout),
+    ownTaskRule(layout, isUnforwarded),
     // The successor would apply its rules to the changed request, so the request is no longer relayed.
     'http-request set-var(txn.changed) bool(1)',
     ...optionRules('request', layout),
@@ -67,7 +70,7 @@ export function frontendRules(frontend: Frontend, layout: Layout): string[] {
 }
 
 function openingRules(frontend: Frontend, layout: Layout): readonly string[] {
-  if (frontend === 'internal') return CALLER_RULES;
+  if (frontend === 'internal') return [...originRules(layout), ...CALLER_RULES];
   // In a relayed request, the previous worker has set the forwarding headers.
   return frontend === 'relay' ? [FORWARDED_CLIENT_RULE, GATE_RULE] : clientRules(frontend, layout);
 }

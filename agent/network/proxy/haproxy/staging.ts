@@ -4,7 +4,7 @@ import { allowListEntries, allowListId } from './allow-rules.ts';
 import type { BackendPool, BackendRequest } from './backend-pool.ts';
 import type { Digest } from './effect.ts';
 import { usersOf } from './login-rules.ts';
-import { separatesWebSockets, webSocketOwner } from './route-entries.ts';
+import { hasUnlimitedBackend, unlimitedOwner } from './route-entries.ts';
 import type { DesiredTables, Entry } from './tables.ts';
 
 /** The parts of a worker that only a reload extends. */
@@ -186,7 +186,7 @@ function backendsOf(id: string, service: ProxiedService): BackendRequest[] {
     const owners = (canary ? ['', '/canary'] : ['']).map(
       (suffix) => `${id}/${route.name}${suffix}`,
     );
-    if (separatesWebSockets(route, queuesByDefault)) owners.push(...owners.map(webSocketOwner));
+    if (hasUnlimitedBackend(route, queuesByDefault)) owners.push(...owners.map(unlimitedOwner));
     return owners.map((owner) => ({ owner, compresses: route.compress }));
   });
 }

@@ -22,6 +22,16 @@ function cookieRules(): string[] {
   ];
 }
 
+/** These rules set `sess.origin`, which is the client's address in the format of `ProxiedService.ownAddresses`. */
+export const originRules = (layout: Layout) => [
+  'tcp-request session set-var-fmt(sess.origin) %[src]',
+  `tcp-request session set-var(sess.origin) src,map_ip(${layout.map('local-range')})`,
+];
+
+/** Moves a request of the route's own tasks to the backend without a limit. The page that has sent it already has a slot. */
+export const ownTaskRule = (layout: Layout, condition = '') =>
+  `http-request set-var(txn.backend) var(txn.backend),concat(/,sess.origin),map(${layout.map('own-tasks')})${condition && ` if ${condition}`}`;
+
 /** Moves a WebSocket to its own backend, if the chosen backend has one. */
 export const webSocketRule = (layout: Layout, condition = '') =>
   `http-request set-var(txn.backend) var(txn.backend),map(${layout.map('websockets')}) if { req.hdr(upgrade) -i websocket }${condition && ` ${condition}`}`;

@@ -1,93 +1,70 @@
-import { MIN_BUDGET_S, type Outcomes, type Scale } from './outcomes.ts';
 import type { TaskReading } from './types.ts';
 
-/** The slots that a page with a latency of zero adds. Until a task has been too slow once, each second of latency counts, up to `maxS`. */
-const GAIN = { first: 2, later: 0.5, maxS: 3 } as const;
-/** A request's claim on its slot fades over this fraction of `Scale.poll`, so that long polls and uploads block nobody. */
-const FADE = 0.4;
-/** A quick page excuses this many abandoned requests beyond those that the task has. */
-const CREDIT = 8;
-/** A task with a backlog of abandoned requests has this much less, so that a single request keeps its slot for 7 s. */
-const BURIED_SLOTS = 0.35;
+/** A task keeps this much work as its backlog, so that it is never idle while requests wait in the proxy. */
+const TARGET = { seconds: 0.4, requests: 2 } as const;
+/** A limit begins if the backlog exceeds the target by more than this many requests. Smaller backlogs form by chance. */
+const CHANCE = 4;
+/** A limit ends after this time without a backlog, or without a waiting request. */
+const RELEASE_S = 2;
 
-/** The limit of one task in one proxy. */
+/** The maximum number of requests that one proxy sends to one task at once. */
 export class TaskLimit {
-  /** The slots in use. A request frees its slot when its response begins, or gradually while it waits for that. */
-  used = 0;
-  /** True once the task has been too slow. */
+  /** Infinite while the task has no limit. */
+  limit: number;
+  /** Whether the task has a limit and a backlog. */
+  isFull = false;
+  /** Whether the task's responses measure its capacity. */
   isSaturated = false;
-  /** True while the limit cannot fall further. */
-  isLowest = false;
-  #slots: number | undefined;
-  /** The requests in progress that use no slot, and their growth in the last tick. */
-  #others = 0;
-  #newOthers = 0;
-  /** The wait of the last abandoned request. */
-  #patience = 0;
-  /** The time since the last page was sent, if it was timely, or within twice the budget and half of that wait. */
-  #sinceQuick = Infinity;
-  /** The time for which abandoned requests are known not to have waited for the task's capacity. */
-  #excused = 0;
-  /** The slots that such requests can add until the next quick page. The task can have stopped answering since. */
-  #credit = 0;
-  /** True if the task's last request was abandoned, so that the next one is probably useless work too. */
-  #isBuried = false;
+  /** Whether a large backlog drains whose clients have left, so that the task serves nobody. */
+  isBuried = false;
+  /** Recent requests per second. Those that the task takes from its backlog omit quick responses, which can have bypassed it. */
+  readonly #rates = { responses: 0, taken: 0 };
+  /** The last increase of the limit. */
+  #step = 0;
+  /** Whether a large backlog drains that quick responses have overtaken, as static files do in nginx. */
+  #isOvertaken = false;
+  /** The seconds since the last backlog, waiting request and slow request. */
+  readonly #since = { backlog: 0, waiting: 0, slow: Infinity };
 
-  /** Without `slots`, the first limit admits one request more than the task has. */
-  constructor(slots: number | undefined) {
-    this.#slots = slots;
+  constructor(limit: number) {
+    this.limit = limit;
   }
 
-  /** The maximum number of requests in progress. It leaves room for as many new streams as the last tick had. */
-  get limit(): number {
-    const total = (this.#slots ?? 0) + this.#others - (this.#isBuried ? BURIED_SLOTS : 0);
-    return Math.max(1, Math.round(total) + Math.floor(this.#newOthers));
+  /** Whether the task's node is asked for the backlog. A task that answers quickly causes no queries. */
+  get isWatched(): boolean {
+    return this.limit < Infinity || this.#since.slow < RELEASE_S;
   }
 
-  count(reading: TaskReading, outcomes: Outcomes, seconds: number, { weight, poll }: Scale): void {
-    const fade = (age: number) => Math.exp(-age / (FADE * poll));
-    let added = reading.sent - reading.responses;
-    // A long poll passes its slot on to the client's next one.
-    for (const ms of reading.latenciesMs.concat(reading.filesMs))
-      if (ms < 1000 * poll) added += weight * (1 - fade(ms / 1000));
-    for (const ms of reading.abandonedMs) added -= fade(ms / 1000);
-    this.used = Math.min(reading.active, this.used * fade(seconds) + added * fade(seconds / 2));
-    const others = reading.active - this.used;
-    this.#newOthers = Math.max(0, others - this.#others);
-    this.#others = others;
+  update(reading: TaskReading, seconds: number, isWaiting: boolean): void {
+    const { active, sent, responses, slow, abandoned, backlog } = reading;
+    const excess = backlog - this.#target(reading, seconds);
+    const since = this.#since;
+    since.backlog = backlog > 0 ? 0 : since.backlog + seconds;
+    since.waiting = isWaiting || excess > CHANCE ? 0 : since.waiting + seconds;
+    since.slow = active > sent || slow + abandoned > 0 ? 0 : since.slow + seconds;
 
-    const { pages, margin, latency, patience } = outcomes;
-    this.#patience = patience || this.#patience;
-    // A request that a later page has overtaken has waited for something else, such as a dependency that hangs.
-    const isQuick = pages > 0 && (margin > 0 || (margin > -pages && latency < this.#patience / 2));
-    this.#sinceQuick = pages === 0 ? this.#sinceQuick + seconds : isQuick ? latency : Infinity;
-    if (isQuick) this.#credit = reading.active + CREDIT;
-    if (this.#sinceQuick < (this.#slots === undefined ? 1 : 2) * patience)
-      this.#excused = 3 * patience;
-    else this.#excused = pages > 0 && !isQuick ? 0 : this.#excused - seconds;
-    // A request that is abandoned sooner has spent its client's patience in the queue.
-    if (this.#excused > 0 && patience > 2 * MIN_BUDGET_S) outcomes.excused = outcomes.givenUp;
+    const isLimited = this.limit < Infinity;
+    const step = backlog === 0 ? Math.max(1, 2 * this.#step) : Math.floor(this.#step / 2);
+    this.#step = isLimited && isWaiting && excess <= 0 ? step : 0;
+    if (Math.max(since.backlog, since.waiting) >= RELEASE_S) this.limit = Infinity;
+    else if (excess > (isLimited ? 0 : CHANCE))
+      this.limit = Math.max(1, active - Math.ceil(excess / 2));
+    else this.limit = Math.max(this.limit, active) + this.#step;
+
+    this.isFull = this.limit < Infinity && backlog > 0;
+    // Overtaking responses are first too many, and then missing while the task gets no new requests.
+    this.#isOvertaken = excess > CHANCE && (this.#isOvertaken || responses > 2 * slow + 1);
+    this.isBuried = excess > CHANCE && (this.isBuried || abandoned > 0);
+    this.isSaturated = this.isFull && (excess > 0 || isWaiting) && !this.#isOvertaken;
   }
 
-  /** Raises the limit while requests wait and pages are timely, and lowers it while they are slow or abandoned. */
-  adjust({ margin, givenUp, excused, latency }: Outcomes, floor: number, isWaiting: boolean): void {
-    const lost = excused > 0 && this.#credit > 0 ? -givenUp : givenUp;
-    this.#credit -= givenUp;
-    if (lost !== 0 || latency > 0) this.#isBuried = lost > 0 && margin <= 0;
-    this.isSaturated ||= margin < 0 || lost > 0;
-    const gain = this.isSaturated
-      ? GAIN.later
-      : GAIN.first * Math.max(1, Math.min(GAIN.maxS, latency));
-    const change = gain * margin - lost;
-    if (this.#slots === undefined) this.#sinceQuick = Infinity;
-    const slots = this.#slots ?? this.used + 1;
-    this.#slots = Math.max(floor, slots + (isWaiting ? change : Math.min(0, change)));
-    this.isLowest = this.#slots < floor + 0.5;
-  }
-
-  /** Begins again with quick growth. See the constructor for `slots`. */
-  restart(slots: number | undefined): void {
-    this.#slots = slots;
-    this.isSaturated = false;
+  /** Updates the rates, and returns the target backlog. */
+  #target({ responses, slow }: TaskReading, seconds: number): number {
+    const [rates, weight] = [this.#rates, Math.min(1, seconds / RELEASE_S)];
+    rates.responses += weight * (responses / seconds - rates.responses);
+    rates.taken += weight * ((slow + this.#step) / seconds - rates.taken);
+    // The short backlog of a quick task causes no slow response, but must still cover the random variation.
+    const variation = Math.sqrt(TARGET.seconds * rates.responses);
+    return Math.max(TARGET.requests, TARGET.seconds * rates.taken, variation);
   }
 }

@@ -48,7 +48,7 @@ export interface ServiceRoutes {
   notListening?:
     | TaskIds
     | undefined;
-  /** If true, the routes without the option `queue` have a queue with a learned limit. */
+  /** If true, the routes without the option `queue` have a queue with an automatic limit. */
   queuesByDefault?:
     | boolean
     | undefined;
@@ -157,7 +157,7 @@ export interface HttpRoute {
   /** The path that the proxy requests from a task to check the route, or "false". If empty, it is the route's own path. */
   probe: string;
   /**
-   * "true" for a request queue with a learned limit, a number for a fixed limit per task and proxy, or "false" for no
+   * "true" for a request queue with an automatic limit, a number for a fixed limit per task and proxy, or "false" for no
    * queue. If empty, `ServiceRoutes.queues_by_default` decides.
    */
   queue: string;

@@ -137,6 +137,7 @@ async function createHost(running?: ProxyBinding) {
       while (isHung() && !signal.aborted) await sleepOrAbort(clock, 100, signal);
       return !isHung();
     },
+    node: { nodeId: 'here', localRange: '169.254.96.0/19' },
     send: (samples) => host.sent.push(samples),
     clock,
     log: silentLog,

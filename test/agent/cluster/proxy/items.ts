@@ -2,6 +2,7 @@ import {
   type AssignmentChange,
   Assignments,
   Endpoint,
+  Host,
 } from '../../../../shared/gen/shoal/v1/dispatcher.ts';
 import {
   HttpIngressSettings,
@@ -41,17 +42,21 @@ export const challenge = (token: string, keyAuthorization = 'answer') =>
   change(`challenge/${token}`, { $case: 'challenge', value: { token, keyAuthorization } });
 
 /** Task `a1` belongs to service `a` and has the address 10.0.0.1. */
-export const endpoint = (taskId: string, ready = true, networkId = 'in') =>
+export const endpoint = (taskId: string, ready = true, networkId = 'in', nodeId = '') =>
   change(`endpoint/${networkId}/${taskId}`, {
     $case: 'endpoint',
     value: Endpoint.fromPartial({
       networkId,
+      nodeId,
       taskId,
       serviceId: taskId.slice(0, 1),
       address: `10.0.0.${taskId.slice(1)}`,
       ready,
     }),
   });
+
+export const host = (nodeId: string, dataPathAddress: string) =>
+  change(`host/${nodeId}`, { $case: 'host', value: Host.fromPartial({ nodeId, dataPathAddress }) });
 
 export const message = (revision: number, changes: AssignmentChange[], complete = false) => ({
   ...Assignments.fromPartial({ revision, complete }),

@@ -1,5 +1,8 @@
 import test from 'ava';
 import { proxyAttachment } from '../../../../agent/network/proxy/attachment.ts';
+import { BacklogClient } from '../../../../agent/network/proxy/backlog/io/client.ts';
+import { systemClock } from '../../../../shared/io/system.ts';
+import { until } from '../../../support/until.ts';
 import { ask, serve, transfer } from '../support/clients.ts';
 import { sh, UNDERLAY, Underlay } from '../support/underlay.ts';
 import type { PlainView } from '../support/views.ts';
@@ -96,6 +99,28 @@ test.serial('the proxies of all hosts can use the same source port at the same t
   for (const { host, stdin, next } of clients) {
     stdin?.write(String(host));
     t.is(await next(), String(host));
+  }
+});
+
+test.serial("a task's node reports its backlog to the proxies of all hosts", async (t) => {
+  const port = 8100;
+  // The server blocks after it has begun to listen, so its connections stay in the accept queue.
+  const code = `require('net').createServer().listen(${port}, '0.0.0.0', () => {
+    require('child_process').execSync('for n in 1 2 3 4 5; do : </dev/tcp/127.0.0.1/${port}; done', { shell: 'bash' });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+  });`;
+  const server = underlay.start(netns('web'), process.execPath, '-e', code);
+  t.teardown(() => server.kill('SIGKILL'));
+  const { taskId } = taskOf('web');
+  for (const host of [1, 2, 3]) {
+    const client = new BacklogClient(netns(host), systemClock);
+    t.teardown(() => client.close());
+    const reports = await until(`the report on host ${host}`, async () => {
+      client.ask([{ taskId, address: TASKS.web.address, port }]);
+      const taken = client.take();
+      return taken.get(taskId) === 5 && taken;
+    });
+    t.deepEqual([...reports], [[taskId, 5]]);
   }
 });
 

@@ -50,16 +50,11 @@ test('a short sample of the queue does not raise the peak rate of a task', (t) =
   t.is(peakAfter(1_000), 9);
 });
 
-test('a small burst adds three tasks, unless the first task has just started', (t) => {
-  const point = { ...sample(1, 2, 1_000), demand: 20, waiting: 6 };
-  const replicasAt = (ageMs: number) =>
-    withStep(
-      { ...STATE, wokenAtMs: NOW_MS - ageMs },
-      {},
-      { point, showsCapacity: false },
-      situation(),
-    ).trial.replicas;
-  t.deepEqual([replicasAt(5_000), replicasAt(20_000)], [2, 4]);
+test('a small burst adds three tasks while their capacity is unknown', (t) => {
+  const point = { ...sample(1, 10, 1_000), demand: 15, waiting: 6 };
+  const replicasWith = (showsCapacity: boolean) =>
+    withStep(STATE, {}, { point, showsCapacity }, situation()).trial.replicas;
+  t.deepEqual([replicasWith(false), replicasWith(true)], [4, 2]);
 });
 
 for (const [served, isBottleneck] of [

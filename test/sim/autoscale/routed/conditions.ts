@@ -12,6 +12,8 @@ export type Conditions = Readonly<{
   hasFileServer?: boolean;
   /** Whether the workers of a replica share one CPU, so that each page slows down the others. */
   sharesCpu?: boolean;
+  /** Whether the server reads every request at once, so that its node sees no backlog. */
+  queuesInternally?: boolean;
   /** Whether each request takes exactly `cpuMs`. */
   isUniform?: boolean;
   /** Number of proxies, each of which balances and queues only its own requests. The default is 1. */

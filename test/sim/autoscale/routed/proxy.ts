@@ -1,6 +1,7 @@
 import { TICK_MS } from '../../../../agent/network/proxy/haproxy/queue-loop.ts';
+import { LONG_POLL_MS } from '../../../../agent/network/proxy/haproxy/queue-rules.ts';
 import { RequestQueue } from '../../../../agent/network/proxy/queue/request-queue.ts';
-import { LONG_POLL_MS, type QueuePolicy } from '../../../../agent/network/proxy/queue/types.ts';
+import { type QueuePolicy, SLOW_MS } from '../../../../agent/network/proxy/queue/types.ts';
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import { CLIENT_GROUPS, LATENCY_BOUNDS_MS } from '../../../../shared/model/http/latency.ts';
 import type { Random } from '../../../../shared/random.ts';
@@ -39,9 +40,10 @@ type Server = {
   active: number;
   sent: number;
   responses: number;
-  latenciesMs: number[];
-  filesMs: number[];
-  abandonedMs: number[];
+  slow: number;
+  abandoned: number;
+  /** The node's latest report. */
+  backlog: number;
 };
 
 type Deps = Readonly<{
@@ -93,8 +95,8 @@ export class ModelProxy {
     const limit = this.#policy?.firstLimit ?? Infinity;
     const { nowMs } = this.#deps.timeline;
     if (this.#servers.length === 0) for (const held of this.#oldest) held.queuedAtMs = nowMs;
-    const times = { latenciesMs: [], filesMs: [], abandonedMs: [] };
-    this.#servers.push({ replica, limit, sockets: 0, active: 0, sent: 0, responses: 0, ...times });
+    const counts = { sent: 0, responses: 0, slow: 0, abandoned: 0, backlog: 0 };
+    this.#servers.push({ replica, limit, sockets: 0, active: 0, ...counts });
     for (const held of this.#oldest.slice(this.#head)) {
       if (!this.#isSeparate(held) || held.isEnded || held.server) continue;
       this.waiting -= 1;
@@ -151,7 +153,7 @@ export class ModelProxy {
       this.#left += 1;
     }
     if (outcome === 'abandoned' || outcome === 'timed-out') {
-      server?.abandonedMs.push(nowMs - request.sentAtMs);
+      if (server !== undefined) server.abandoned += 1;
       const group = client < 0 ? Math.floor(random.next() * CLIENT_GROUPS) : client;
       if (outcome === 'abandoned') this.#tally.abandon(nowMs - request.arrivedAtMs, group);
       else this.#tally.respond(outcome, undefined);
@@ -159,8 +161,7 @@ export class ModelProxy {
       const isTimed = this.#responses++ % this.sampling === 0;
       if (!this.#isSeparate(request)) {
         server.responses += 1;
-        const times = request.kind === 'file' ? server.filesMs : server.latenciesMs;
-        if (isTimed) times.push(nowMs - request.sentAtMs);
+        if (nowMs - request.sentAtMs > SLOW_MS) server.slow += 1;
       }
       const latencyMs = isTimed ? nowMs - request.queuedAtMs : undefined;
       if (isTimed && request.kind === 'file') this.#tally.staticFiles += 1;
@@ -181,6 +182,13 @@ export class ModelProxy {
     this.#dispatch();
   }
 
+  /** Asks the nodes of the watched tasks for their backlogs. `reportOf` returns 0 for a report that is lost. */
+  ask(reportOf: (replica: Replica) => number): void {
+    const watched = this.#queue?.watched ?? [];
+    for (const server of this.#servers)
+      server.backlog = watched.includes(server.replica.name) ? reportOf(server.replica) : 0;
+  }
+
   tick(): void {
     const { nowMs } = this.#deps.timeline;
     this.#tally.busyMs += this.current * TICK_MS;
@@ -189,9 +197,8 @@ export class ModelProxy {
     for (const server of this.#servers) {
       server.sent = 0;
       server.responses = 0;
-      if (server.latenciesMs.length > 0) server.latenciesMs = [];
-      if (server.filesMs.length > 0) server.filesMs = [];
-      if (server.abandonedMs.length > 0) server.abandonedMs = [];
+      server.slow = 0;
+      server.abandoned = 0;
     }
     this.#arrived = 0;
     this.#left = 0;
@@ -211,11 +218,9 @@ export class ModelProxy {
     for (const server of this.#servers) tasks.set(server.replica.name, server);
     const policy = queue.update({
       elapsedMs: nowMs - (this.#readAtMs ?? nowMs - TICK_MS),
-      timeoutMs: MAX_WAIT_MS,
       arrived: this.#arrived,
       waiting: this.waiting,
       left: this.#left,
-      weight: this.sampling,
       tasks,
     });
     this.#readAtMs = nowMs;

@@ -111,8 +111,8 @@ const behindDatabase: Case = (server, seed) => {
 };
 
 /**
- * A dependency slows down 20 s after a route's first visitors, who arrive in groups. Without a queue, all are served. A
- * proxy takes the groups for a surge only now and then, so the worst of several routes counts.
+ * A dependency slows down 20 s after a route's first visitors, who arrive in groups. Without a queue, all are served.
+ * The worst of several routes counts.
  */
 const onNewRoute: Case = (server, seed) => {
   const [routes, from, to] = [10, 20, 30];
@@ -131,8 +131,8 @@ const onNewRoute: Case = (server, seed) => {
 };
 
 /**
- * A dependency slows down at the start of a tenfold burst. Without a queue, all are served. `phase` counts its cycles. The
- * proxy needs two slow responses in sequence, so the first seconds have a lower bound. Every other pair of seeds autoscales.
+ * A dependency slows down at the start of a tenfold burst. Without a queue, all are served. `phase` counts its cycles.
+ * Every other pair of seeds autoscales.
  */
 const dependencyInBurst =
   (dependency: (phase: number) => Partial<Conditions>): Case =>
@@ -152,10 +152,7 @@ const dependencyInBurst =
       seed % 4 < 2
         ? runFixed(seed, 2, to, at)
         : runScenario({ settings, seconds: to + TAIL_S, at }, seed);
-    return {
-      served: { value: servedOf(from, to), bound: 0.75 },
-      'after 15 s': { value: servedOf(from + 15, to), bound: 0.95 },
-    };
+    return { served: { value: servedOf(from, to), bound: 0.95 } };
   };
 
 /** Compares the visitors who are served after `CHANGE_AT` with those of a route without a queue. */
@@ -265,6 +262,10 @@ export const QUEUE_CASES: Record<string, ReturnType<typeof forAll>> = {
       patienceMs: 30_000,
     })),
   ),
+  'slow dependency of computing pages, in groups': {
+    run: harmless(() => SLOW, 0.95, { clump: 20 }),
+    servers: { 'event loop': SERVERS['event loop'] },
+  },
   'one endpoint hangs': forAsynchronous(
     harmless((rate) => ({ waiting: { rate: 2 * rate, waitMs: Infinity, patienceMs: 5000 } }), 0.95),
   ),

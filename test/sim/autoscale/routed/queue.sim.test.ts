@@ -1,43 +1,34 @@
-/** Checks the queue's figures in the median of three seeds. `npm run sim:queue` runs all cases with more seeds. */
+/** Checks that every pair of case and server meets its bounds with two of three seeds. `npm run sim:queue` prints the figures. */
 import test from 'ava';
 import { sample } from '../../../support/sample.ts';
-import { figuresOf, QUEUE_CASES } from './queue-cases.ts';
+import { QUEUE_CASES } from './queue-cases.ts';
 
-const CHECKED = [
-  ['overload', 'one worker'],
-  ['burst', 'one worker'],
-  ['slow dependency', 'asynchronous'],
-  ['overload', 'file server'],
-  ['overload', 'shared CPU'],
-  ['overload', 'shared CPU, quick pages'],
-  ['overload beside WebSockets', 'one worker, no files'],
-  ['overload beside long polls', 'shared CPU, few threads'],
-  ['overload after an idle period', 'small'],
-  ['overload with a stall', 'one worker'],
-  ['gradual overload', 'one worker'],
-  ['burst', 'file server'],
-  ['burst, slow start', 'one worker, no files'],
-  ['burst from zero', 'one worker, no files'],
-  ['burst from zero, slow start', 'one worker'],
-  ['normal load', 'eight workers'],
-  ['clients reconnect at once', 'one worker'],
-  ['one client abandons requests', 'one worker'],
-  ['burst that one task serves', 'asynchronous'],
-  ['burst of slow pages', 'asynchronous'],
-  ['slow dependency, visitors in groups', 'asynchronous'],
-  ['slow dependency after a quiet time', 'asynchronous'],
-  ['slow dependency on a new route, in groups', 'asynchronous'],
-  ['dependency in a burst, swings', 'asynchronous'],
-  ['dependency in a burst, varies by request', 'asynchronous'],
-  ['one endpoint hangs', 'asynchronous'],
-] as const;
+/** The rows of "Limits of the automatic queue" in docs/reference/http-routes.md, and the pairs that they explain. */
+const KNOWN_LIMITS = [
+  // The server queues requests internally.
+  /^(burst|overload|gradual overload).*: (internal pool|shared CPU)$/,
+  // The requests that the tasks have already read take longer than visitors wait.
+  /^overload by slower pages: shared CPU, few threads$/,
+  /^overload of a database: two workers$/,
+  // One request from each proxy takes longer than visitors wait.
+  /^overload by slower pages: one worker, slow pages$/,
+];
 
-for (const [title, kind] of sample(CHECKED, 3)) {
-  test(`${title}: ${kind}`, (t) => {
-    const { run, servers } = QUEUE_CASES[title] ?? {};
-    const server = servers?.[kind];
-    if (run === undefined || server === undefined) throw new Error('no such case');
-    for (const { name, bound, values, median } of figuresOf(run, server, [1, 2, 3]))
-      t.true(median >= bound, `${name}: ${values.join(', ')} against a bound of ${bound}`);
+const pairs = Object.entries(QUEUE_CASES).flatMap(([name, { run, servers }]) =>
+  Object.entries(servers).map(([kind, server]) => ({ title: `${name}: ${kind}`, run, server })),
+);
+
+for (const { title, run, server } of sample(pairs, 3)) {
+  const isKnownLimit = KNOWN_LIMITS.some((pattern) => pattern.test(title));
+  test(`${title}${isKnownLimit ? ' is a known limit' : ''}`, (t) => {
+    const missesOf = (seed: number) =>
+      Object.entries(run(server, seed))
+        .filter(([, { value, bound }]) => !(value >= bound))
+        .map(([name, { value, bound }]) => `seed ${seed}, ${name}: ${value} is below ${bound}`)
+        .join('; ');
+    const misses = [1, 2].map(missesOf).filter(Boolean);
+    // The third seed matters only if the first two disagree.
+    if (misses.length === 1) misses.push(...[missesOf(3)].filter(Boolean));
+    t.is(misses.length >= 2, isKnownLimit, misses.join('\n') || 'the pair meets its bounds');
   });
 }

@@ -40,23 +40,28 @@ export class Replica {
     return busy;
   }
 
+  /** The requests that wait for a worker. Those that share the CPU have been read, so the node does not see them. */
+  get backlog(): number {
+    while ((this.#queue[0] ?? Infinity) <= this.#timeline.nowMs) this.#queue.shift();
+    return this.#queue.length + this.#backlog.length;
+  }
+
   /** Reports whether the replica rejects a further request with status 503. */
   isFull({ queueLimit, workers = 1 }: Conditions): boolean {
     if (queueLimit === undefined) return false;
-    while ((this.#queue[0] ?? Infinity) <= this.#timeline.nowMs) this.#queue.shift();
-    return this.busyWorkers >= workers && this.#queue.length >= queueLimit;
+    return this.busyWorkers >= workers && this.backlog >= queueLimit;
   }
 
   /** Gives a request a worker of its own, but not before `earliestMs`. Returns the time at which it is finished. */
-  reserve(workMs: number, earliestMs: number, { workers = 1, queueLimit }: Conditions): number {
+  reserve(workMs: number, earliestMs: number, { workers = 1 }: Conditions): number {
     const freeAtMs = this.#freeAtMs;
     const { nowMs } = this.#timeline;
     let first = freeAtMs.findIndex((atMs) => atMs <= nowMs);
     if (first < 0 && freeAtMs.length < workers) first = freeAtMs.push(0) - 1;
     if (first < 0) first = freeAtMs.indexOf(Math.min(...freeAtMs));
     const startMs = freeAtMs[first] ?? 0;
-    if (queueLimit !== undefined) this.#queue.push(startMs);
     if (startMs - nowMs > MAX_BACKLOG_MS) return nowMs + MAX_BACKLOG_MS;
+    if (startMs > nowMs) this.#queue.push(startMs);
     freeAtMs[first] = Math.max(earliestMs, startMs) + workMs;
     return freeAtMs[first] ?? 0;
   }

@@ -9,6 +9,7 @@ export const SERVERS = {
   'one worker, slow pages': { cpuMs: 500, isUniform: true, filesPerPage: 4 },
   'eight workers': { cpuMs: 300, workers: 8, filesPerPage: 4 },
   'file server': { cpuMs: 150, isUniform: true, workers: 5, filesPerPage: 4, hasFileServer: true },
+  'internal pool': { cpuMs: 100, isUniform: true, workers: 2, queuesInternally: true },
   'event loop': { cpuMs: 10, isUniform: true, dependencyMs: 200 },
   'shared CPU': { cpuMs: 300, isUniform: true, workers: 1000, sharesCpu: true, filesPerPage: 4 },
   'shared CPU, few threads': {

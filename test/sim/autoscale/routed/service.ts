@@ -1,3 +1,4 @@
+import { BacklogReadings } from '../../../../agent/network/proxy/backlog/readings.ts';
 import { TICK_MS } from '../../../../agent/network/proxy/haproxy/queue-loop.ts';
 import type { RouteSample } from '../../../../shared/gen/shoal/v1/ingress.ts';
 import type { Random } from '../../../../shared/random.ts';
@@ -22,6 +23,10 @@ const CPU_PERIOD_MS = 100;
 const SOCKET_SECONDS = 60;
 /** The bound of the first latency bucket above 200 ms. */
 const SLOW_MS = 216;
+/** A proxy asks 50 ms before its tick. The rest stands for a reading that the node has reused. */
+const REPORT_AGE_MS = 150;
+/** One in this many reports is lost or late. A random choice would give a twin without a queue other visitors. */
+const LOSS_PERIOD = 50;
 const SCARCE_CONNECTIONS_ERROR_SHARE = 0.7;
 
 /**
@@ -35,6 +40,7 @@ export class QueueingService {
   readonly #random: Random;
   readonly #hasQueue: boolean;
   readonly #timeline = new Timeline();
+  readonly #readings = new BacklogReadings({ monotonicMs: () => this.#timeline.nowMs });
   readonly #proxies: ModelProxy[] = [];
   #conditions: Conditions = { rate: 0, cpuMs: 0 };
   #visits: Visits = { served: 0, lost: 0, slow: 0, failed: 0 };
@@ -43,6 +49,7 @@ export class QueueingService {
   #pollers = 0;
   #databaseFreeAtMs = 0;
   #started = 0;
+  #reports = 0;
 
   constructor(random: Random, hasQueue: boolean) {
     this.#random = random;
@@ -83,6 +90,8 @@ export class QueueingService {
     this.#scheduleArrivals(startMs);
     this.#keepStreams(startMs);
     for (let atMs = startMs + TICK_MS; atMs <= startMs + 1000; atMs += TICK_MS) {
+      timeline.advanceTo(atMs - REPORT_AGE_MS);
+      for (const proxy of this.#proxies) proxy.ask((replica) => this.#reportOf(replica));
       timeline.advanceTo(atMs);
       for (const proxy of this.#proxies) proxy.tick();
       for (const replica of this.replicas) replica.busy += (replica.busyWorkers * TICK_MS) / 1000;
@@ -98,6 +107,12 @@ export class QueueingService {
       served += this.#visitors.get(second)?.served ?? 0;
     }
     return served / arrived;
+  }
+
+  #reportOf(replica: Replica): number {
+    const read = () => (this.#conditions.queuesInternally ? 0 : replica.backlog);
+    const backlog = this.#readings.get(replica.name, read);
+    return backlog > 0 && ++this.#reports % LOSS_PERIOD === 0 ? 0 : backlog;
   }
 
   #createProxies({ proxies = 1, sampling = 1 }: Conditions): void {

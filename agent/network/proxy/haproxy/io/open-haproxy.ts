@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
+import { BacklogClient } from '../../backlog/io/client.ts';
 import { RequestQueue } from '../../queue/request-queue.ts';
 import { HaproxyController } from '../controller.ts';
 import { layoutOf } from '../layout.ts';
@@ -17,6 +18,8 @@ const MAX_THREADS = 8;
 
 type Options = Readonly<{
   process: ProxyProcess;
+  /** The proxy's network namespace. */
+  netnsPath: string;
   /** Called when the proxy starts to hold a request. */
   onHeld: () => void;
   /** Called when requests start to wait in a queue. */
@@ -40,6 +43,7 @@ export function openHaproxy(options: Options): Haproxy {
     threads: Math.min(availableParallelism(), MAX_THREADS),
     maxFiles: options.maxFiles ?? Math.min(fileLimit(), MAX_FILES),
     createQueue: options.createQueue ?? ((fixedLimit) => new RequestQueue(fixedLimit)),
+    backlogs: new BacklogClient(options.netnsPath, options.clock),
     sockets: unixSockets,
     files,
     digest: (text) => hash('sha256', text).slice(0, 24),

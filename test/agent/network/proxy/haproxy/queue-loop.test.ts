@@ -66,15 +66,31 @@ async function loopOf() {
   const rule = {
     policy: undefined as QueuePolicy | undefined,
     readings: [] as QueueReading[],
+    watched: [] as string[],
     fixedLimits: [] as (number | undefined)[],
   };
   const warnings: string[] = [];
+  const nodes = { asked: [] as string[], backlog: 0, reports: new Map<string, number>() };
   const loop = new QueueLoop(
     {
       layout,
+      backlogs: {
+        ask(tasks) {
+          nodes.asked.push(...tasks.map(({ taskId }) => taskId));
+          for (const { taskId } of tasks)
+            if (nodes.backlog) nodes.reports.set(taskId, nodes.backlog);
+        },
+        take() {
+          const { reports } = nodes;
+          nodes.reports = new Map();
+          return reports;
+        },
+        close: () => undefined,
+      },
       createQueue(fixedLimit) {
         rule.fixedLimits.push(fixedLimit);
         return {
+          watched: rule.watched,
           update(reading) {
             rule.readings.push(reading);
             return rule.policy;
@@ -85,7 +101,12 @@ async function loopOf() {
       clock,
       log: { ...silentLog, warn: (message) => warnings.push(message) },
     },
-    { run: worker.run, inTurn: (work) => work(), isReady: () => true, timeoutMsOf: () => 90_000 },
+    {
+      run: worker.run,
+      inTurn: (work) => work(),
+      isReady: () => true,
+      taskOf: (_, server) => ({ taskId: `task of ${server}`, address: '10.0.0.1', port: 80 }),
+    },
   );
   const tables = new Tables();
   const change = (table: Change['table'], key: string, to: string | undefined) => {
@@ -104,6 +125,7 @@ async function loopOf() {
     clock,
     worker,
     rule,
+    nodes,
     loop,
     tables,
     warnings,
@@ -121,7 +143,7 @@ test('a queue is read only while it has traffic, and its rule learns the length 
   rule.policy = POLICY;
   worker.backend.begun = 3;
   await start();
-  t.like(rule.readings, [{ elapsedMs: 61_000, timeoutMs: 90_000, arrived: 3 }]);
+  t.like(rule.readings, [{ elapsedMs: 61_000, arrived: 3 }]);
   await clock.advance(60_000);
   t.is(rule.readings.length, 1 + 15_000 / TICK_MS);
   t.deepEqual([worker.policy, worker.servers.get('s1')?.limit], [undefined, NO_LIMIT]);
@@ -135,10 +157,9 @@ test('a reading has the enabled tasks, their measurements and all waiting reques
   worker.backend.queued = 5;
   worker.servers.set('s1', { ...IDLE, queued: 2, active: 3, begun: 9 });
   worker.servers.set('gone', { ...IDLE, status: 'MAINT' });
-  worker.events =
-    'left\nserved s1 20 100\nabandoned s1 900\nleft\nserved gone 5 200\nserved s1 30 800\nserved s1 7 400 file';
+  worker.events = '2 left\n3 slow s1\n1 abandoned s1\n5 slow gone';
   await start();
-  t.like(rule.readings, [{ waiting: 7, left: 2, weight: 2 }]);
+  t.like(rule.readings, [{ waiting: 7, left: 2 }]);
   t.deepEqual(
     rule.readings[0]?.tasks,
     new Map([
@@ -148,13 +169,29 @@ test('a reading has the enabled tasks, their measurements and all waiting reques
           active: 3,
           sent: 9,
           responses: 0,
-          latenciesMs: [20, 30],
-          filesMs: [7],
-          abandonedMs: [900],
+          slow: 3,
+          abandoned: 1,
+          backlog: 0,
         },
       ],
     ]),
   );
+});
+
+test('only the watched tasks are asked for their backlog, and a report counts for one reading', async (t) => {
+  const { worker, rule, nodes, start, tick } = await loopOf();
+  const backlogs = () => [...(rule.readings.at(-1)?.tasks.values() ?? [])].map((it) => it.backlog);
+  worker.servers.set('s2', { ...IDLE });
+  nodes.backlog = 7;
+  await start();
+  rule.watched.push('s2');
+  await tick();
+  t.deepEqual([nodes.asked, backlogs()], [[], [0, 0]]);
+  await tick();
+  t.deepEqual([nodes.asked, backlogs()], [['task of s2'], [0, 7]]);
+  nodes.backlog = 0;
+  await tick();
+  t.deepEqual(backlogs(), [0, 0]);
 });
 
 test('only differences are written, including those that the worker has caused', async (t) => {

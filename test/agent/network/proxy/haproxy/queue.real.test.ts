@@ -14,14 +14,16 @@ import {
   parseQueueStats,
 } from '../../../../../agent/network/proxy/haproxy/queue-commands.ts';
 import {
+  LONG_POLL_MS,
   NO_LIMIT,
   ORDER_PERIOD_MS,
 } from '../../../../../agent/network/proxy/haproxy/queue-rules.ts';
 import {
-  LONG_POLL_MS,
   type QueuePolicy,
   type QueueReading,
+  SLOW_MS,
 } from '../../../../../agent/network/proxy/queue/types.ts';
+import { LOCAL_TASKS } from '../../../../../agent/network/proxy/types.ts';
 import {
   HttpIngressSettings,
   type HttpRoute,
@@ -44,6 +46,9 @@ const LIMIT_OF_ONE: QueuePolicy = {
   isSaturated: false,
 };
 
+/** The address of another node with a task, and the addresses of this node's tasks. */
+const OWN = { node: '127.0.7.1', localRange: '127.0.8.0/24' };
+
 const sum = (counts: readonly number[]) => counts.reduce((total, count) => total + count, 0);
 
 /** Starts a proxy whose rule returns `rule.policy`, and the tasks 1 and 2. */
@@ -62,6 +67,7 @@ async function site(t: ExecutionContext, binary: string, route: Partial<HttpRout
   const readings: QueueReading[] = [];
   const rule = {
     policy: undefined as QueuePolicy | undefined,
+    watched: [],
     update(reading: QueueReading) {
       readings.push(reading);
       return rule.policy;
@@ -88,7 +94,9 @@ async function site(t: ExecutionContext, binary: string, route: Partial<HttpRout
     requestTo,
     deploy(tasks: number[], fields: Partial<HttpRoute> = {}, service: Partial<ServiceRoutes> = {}) {
       const a = serviceOf([routeOf('a.test', port, { ...route, ...fields })], tasks, service);
-      return real.proxy.apply(updateOf({ a }, { complete: true, settings }));
+      const ownAddresses = [OWN.node, LOCAL_TASKS];
+      const update = updateOf({ a: { ...a, ownAddresses } }, { complete: true, settings });
+      return real.proxy.apply({ ...update, localRange: OWN.localRange });
     },
     limits: async (backend?: string) =>
       [...(await stats(backend)).servers.values()]
@@ -117,19 +125,45 @@ async function site(t: ExecutionContext, binary: string, route: Partial<HttpRout
 for (const version of HAPROXY_VERSIONS) {
   const binary = haproxyBinary(version);
 
-  test(`${version}: the readings separate static files from pages`, async (t) => {
-    const { readings, deploy, get, requestTo, tick } = await site(t, binary, { queue: '1' });
+  test(`${version}: the readings count slow responses`, async (t) => {
+    const { readings, deploy, get, requestTo, answer, tick } = await site(t, binary, {
+      queue: '1',
+    });
     await deploy([1]);
-    for (const type of ['text/css', 'image/png', 'text/html']) {
-      const status = get(`/${type}`);
-      (await requestTo(`/${type}`)).response.setHeader('content-type', type).end();
-      t.is(await status, 200);
-    }
+    const status = get('/slow');
+    await requestTo('/slow');
+    await sleep(WAIT_MS);
+    await answer('/slow');
+    t.is(await status, 200);
     await tick();
-    const tasks = readings.flatMap(({ tasks }) => [...tasks.values()]);
-    t.is(sum(tasks.map(({ filesMs }) => filesMs.length)), 2);
-    t.is(sum(tasks.map(({ latenciesMs }) => latenciesMs.length)), 1);
+    t.is(sum(readings.flatMap(({ tasks }) => [...tasks.values()].map(({ slow }) => slow))), 1);
   });
+
+  for (const [kind, route] of [
+    ['direct', {}],
+    ['sticky', { sticky: true }],
+  ] as const) {
+    test(`${version}: the requests of a ${kind} route's own tasks never wait`, async (t) => {
+      const { real, rule, deploy, get, requestTo, waiting, tick } = await site(t, binary, {
+        ...route,
+        queue: 'true',
+      });
+      rule.policy = LIMIT_OF_ONE;
+      await deploy([1]);
+      void get('/page');
+      await requestTo('/page');
+      await tick();
+      void get('/visitor');
+      await waiting(1);
+      for (const localAddress of [OWN.node, '127.0.8.5']) {
+        void get(`/own/${localAddress}`, { localAddress });
+        await requestTo(`/own/${localAddress}`);
+      }
+      void get('/tunnel', { localAddress: OWN.node, headers: { 'x-forwarded-for': '192.0.2.1' } });
+      await waiting(2);
+      t.deepEqual(real.warnings, []);
+    });
+  }
 
   test(`${version}: requests wait for a free task, and the readings separate the queue from the task`, async (t) => {
     const { real, readings, received, deploy, get, open, answer, requestTo, waiting, tick } =
@@ -145,7 +179,7 @@ for (const version of HAPROXY_VERSIONS) {
     await waiting(3);
     await sleep(WAIT_MS);
     await tick();
-    t.like(readings.at(-1), { waiting: 3, weight: 1 });
+    t.like(readings.at(-1), { waiting: 3 });
     t.is(real.waitingSignals, 1);
     t.like((await real.proxy.sample()).routes, [
       { arrived: 4, queue: { waiting: 3, rejected: 0 } },
@@ -174,14 +208,9 @@ for (const version of HAPROXY_VERSIONS) {
       ],
       [4, 2, 2, 1],
     );
-    t.deepEqual(
-      tasks.flatMap(({ latenciesMs }) => latenciesMs.map((ms) => ms <= inTaskMs + 2)),
-      [true],
-    );
-    t.deepEqual(
-      tasks.flatMap(({ abandonedMs }) => abandonedMs.map((ms) => ms >= WAIT_MS / 2)),
-      [true],
-    );
+    t.deepEqual(sum(tasks.map(({ abandoned }) => abandoned)), 1);
+    // The time in the queue does not make a response slow.
+    t.true(sum(tasks.map(({ slow }) => slow)) === 0 || inTaskMs + 2 > SLOW_MS);
     const { routes } = await real.proxy.sample();
     t.deepEqual(totalsOf(routes), { requests: 1, errors: 0, timed: 1, rejected: 0, abandoned: 3 });
     for (const counts of [routes[0]?.latencyCounts, routes[0]?.abandoned?.waitCounts]) {
@@ -197,6 +226,7 @@ for (const version of HAPROXY_VERSIONS) {
       timeoutMs,
     });
     await deploy([1]);
+    const startMs = performance.now();
     const slow = get('/slow');
     await requestTo('/slow');
     const slowPost = get('/slow-post', { method: 'POST' });
@@ -204,13 +234,8 @@ for (const version of HAPROXY_VERSIONS) {
     const dropped = get('/dropped', { method: 'POST' });
     t.deepEqual(await Promise.all([slow, slowPost, dropped]), [504, 504, 502]);
     await tick();
-    const abandonedMs = readings.flatMap(({ tasks }) =>
-      [...tasks.values()].flatMap((task) => task.abandonedMs),
-    );
-    t.deepEqual(
-      abandonedMs.map((ms) => ms >= timeoutMs / 2),
-      [true, true],
-    );
+    t.true(performance.now() - startMs >= 1.5 * timeoutMs);
+    t.is(sum(readings.flatMap(({ tasks }) => [...tasks.values()].map((it) => it.abandoned))), 2);
   });
 
   test(`${version}: held requests enter the queue, new tasks take them, and they fail with the last task`, async (t) => {

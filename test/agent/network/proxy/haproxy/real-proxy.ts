@@ -164,6 +164,7 @@ export class RealProxy implements ProxyProcess {
   #open(): Haproxy {
     return openHaproxy({
       process: this,
+      netnsPath: '/proc/self/ns/net',
       onHeld: () => this.heldSignals++,
       onWaiting: () => this.waitingSignals++,
       createQueue: this.createQueue,

@@ -3,165 +3,122 @@ import { RequestQueue } from '../../../../../agent/network/proxy/queue/request-q
 import type { QueueReading, TaskReading } from '../../../../../agent/network/proxy/queue/types.ts';
 import { SeededRandom } from '../../../../support/seeded-random.ts';
 
-const times = (count: number, ms: number) => Array<number>(count).fill(ms);
+const IDLE = { active: 0, sent: 0, responses: 0, slow: 0, abandoned: 0, backlog: 0 };
 
-function reading(task: Partial<TaskReading> | undefined, fields: Partial<QueueReading> = {}) {
-  const { latenciesMs = [], sent = latenciesMs.length } = task ?? {};
-  const whole = {
-    active: 0,
-    sent,
-    responses: latenciesMs.length,
-    latenciesMs,
-    filesMs: [],
-    abandonedMs: [],
-  };
-  const tasks = new Map(task === undefined ? [] : [['a', { ...whole, ...task }]]);
-  const lengths = { elapsedMs: 250, timeoutMs: 60_000 };
-  return { ...lengths, arrived: sent, waiting: 0, left: 0, weight: 1, tasks, ...fields };
+function reading(tasks: Record<string, Partial<TaskReading>>, fields: Partial<QueueReading> = {}) {
+  const whole = new Map(Object.entries(tasks).map(([name, task]) => [name, { ...IDLE, ...task }]));
+  return { elapsedMs: 250, arrived: 0, waiting: 0, left: 0, tasks: whole, ...fields };
 }
 
-/** Returns a queue that has seen eight pages of 100 ms per second for a minute. */
-function calmQueue(streams = 0): RequestQueue {
+/** Returns a queue whose task has 120 requests, of which 20 are unread. */
+function limitedQueue() {
   const queue = new RequestQueue();
-  for (let tick = 0; tick < 240; tick++) {
-    const policy = queue.update(reading({ active: streams, latenciesMs: times(2, 100) }));
-    if (policy !== undefined) throw new Error('a normal load has a limit');
-  }
-  return queue;
+  const limit = queue.update(reading({ a: { active: 120, backlog: 20 } }))?.limits.get('a') ?? 0;
+  return { queue, limit };
 }
 
-/** Sends ten times the load to a task that cannot keep up, and returns the first policy. */
-function overload(queue: RequestQueue, streams = 0) {
-  for (let tick = 1; tick <= 4; tick++) {
-    const task = { active: streams + 18 * tick, sent: 20, latenciesMs: times(2, 200 * tick) };
-    const policy = queue.update(reading(task));
-    if (policy !== undefined) return { policy, active: task.active };
+test('without a backlog, neither slow nor abandoned requests cause a limit', (t) => {
+  const queue = new RequestQueue();
+  for (let tick = 1; tick < 200; tick++) {
+    const task = { active: 50 * tick, sent: 100, slow: 10, abandoned: 40 };
+    t.is(queue.update(reading({ a: task }, { arrived: 100 })), undefined);
   }
-  throw new Error('the overload has no limit after a second');
-}
-
-test('a surge that piles up gets a limit near the requests in progress, oldest first', (t) => {
-  const { policy, active } = overload(calmQueue());
-  t.like(policy, { isNewestFirst: false, rejectedShare: 0, firstLimit: 2 });
-  t.true(Math.abs((policy.limits.get('a') ?? 0) - active) <= 3);
 });
 
-test('a latency that creeps up gets a limit at a third of the timeout, and not before 20 s', (t) => {
-  const limitedAtS = (timeoutMs: number) => {
-    const queue = calmQueue();
-    for (let latencyMs = 100; latencyMs < 120_000; latencyMs += 50) {
-      const task = { active: Math.ceil((8 * latencyMs) / 1000), latenciesMs: times(2, latencyMs) };
-      if (queue.update(reading(task, { timeoutMs }))) return Math.floor(latencyMs / 1000);
-    }
-    return undefined;
-  };
-  t.deepEqual([10_000, 60_000, 180_000, 600_000].map(limitedAtS), [20, 20, 60, undefined]);
+test('a limit needs a backlog of seven, and applies only to the task that has it', (t) => {
+  const queue = new RequestQueue();
+  t.is(queue.update(reading({ a: { active: 7, backlog: 6 }, b: { active: 90 } })), undefined);
+  const policy = queue.update(reading({ a: { active: 8, backlog: 7 }, b: { active: 90 } }));
+  t.deepEqual(Object.fromEntries(policy?.limits ?? []), { a: 5, b: Infinity });
 });
 
-test('a small backlog of slow pages gets the limit of a new task', (t) => {
+test('a limit removes half of the excess, and leaves the slots of long polls', (t) => {
+  t.is(limitedQueue().limit, 111);
+});
+
+test('a quick task keeps 0.4 s of work as its backlog', (t) => {
   const queue = new RequestQueue();
-  for (let tick = 0; tick < 240; tick++)
-    queue.update(reading({ latenciesMs: times(Number(tick % 20 === 0), 500) }));
-  const limits = Array.from({ length: 10 }, (_, tick) => {
-    const latenciesMs = tick === 4 ? [1000] : [];
-    const active = tick + 1 - Number(tick >= 4);
-    return queue.update(reading({ active, sent: 1, latenciesMs }))?.limits.get('a');
+  const task = { active: 50, sent: 25, responses: 25, slow: 25 };
+  for (let tick = 0; tick < 40; tick++) queue.update(reading({ a: task }));
+  t.is(queue.update(reading({ a: { ...task, backlog: 40 } })), undefined);
+  t.not(queue.update(reading({ a: { ...task, backlog: 50 } })), undefined);
+});
+
+test('when the reports stop, the limit grows in doubling steps, and ends after two seconds', (t) => {
+  const { queue, limit } = limitedQueue();
+  const added = Array.from({ length: 8 }, () => {
+    const policy = queue.update(reading({ a: { active: limit } }, { waiting: 500 }));
+    return policy && (policy.limits.get('a') ?? 0) - limit;
   });
-  const first = limits.findIndex((limit) => limit !== undefined);
-  t.true(first >= 5 && (limits[first] ?? 0) <= 4, `${limits}`);
+  t.deepEqual(added, [1, 3, 7, 15, 31, 63, 127, undefined]);
 });
 
-test('a surge that the task keeps up with gets no limit', (t) => {
-  const queue = calmQueue();
-  for (let tick = 0; tick < 40; tick++)
-    t.is(queue.update(reading({ active: 8, latenciesMs: times(20, 100) })), undefined);
+test('a short backlog keeps the limit while requests wait, and shows the capacity', (t) => {
+  const { queue, limit } = limitedQueue();
+  const task = { active: limit, sent: 2, responses: 2, backlog: 2 };
+  const after = (ticks: number, waiting: number) =>
+    Array.from({ length: ticks }, () => queue.update(reading({ a: task }, { waiting }))).at(-1);
+  t.like(after(40, 9), { limits: new Map([['a', limit]]), isSaturated: true, rejectedShare: 0 });
+  t.like(after(7, 0), { isSaturated: false });
+  t.is(after(1, 0), undefined);
 });
 
-test('open streams keep their slots when abandoned requests lower the limit to its minimum', (t) => {
-  const queue = calmQueue(100);
-  const { active } = overload(queue, 100);
-  const left = { active: 100, sent: 0, abandonedMs: times(active - 100, 500) };
-  queue.update(reading(left, { arrived: 20, waiting: 50 }));
-  const limits = Array.from({ length: 60 }, () =>
-    queue.update(reading({ active: 100 }, { arrived: 20, waiting: 50 }))?.limits.get('a'),
-  );
-  t.true([101, 102].includes(limits.at(-1) ?? 0), `${limits}`);
+test('once visitors leave, the newest go first and the surplus is rejected, until the limit ends', (t) => {
+  const { queue, limit } = limitedQueue();
+  const task = { active: limit, sent: 2, responses: 2, backlog: 2 };
+  const update = (fields: Partial<QueueReading>) => queue.update(reading({ a: task }, fields));
+  t.like(update({ arrived: 20, waiting: 50 }), { isNewestFirst: false, rejectedShare: 0 });
+  const policy = update({ arrived: 20, waiting: 50, left: 10 });
+  t.true(policy?.isNewestFirst);
+  t.true((policy?.rejectedShare ?? 0) > 0.7);
+  t.like(update({ arrived: 2 }), { isNewestFirst: true, rejectedShare: 0 });
+  for (let tick = 0; tick < 8; tick++) update({});
+  t.like(queue.update(reading({ a: { active: 30, backlog: 20 } })), { isNewestFirst: false });
 });
 
-test('once visitors leave, the newest go first and most arrivals are rejected, until the queue has ended', (t) => {
-  const queue = calmQueue();
-  overload(queue);
-  const busy = { active: 5, latenciesMs: times(2, 500) };
-  let policy = queue.update(reading(busy, { arrived: 100, waiting: 200 }));
-  t.like(policy, { isNewestFirst: false, rejectedShare: 0 });
-  policy = queue.update(reading(busy, { arrived: 100, waiting: 200, left: 98 }));
-  t.true(policy?.isNewestFirst && policy.rejectedShare > 0.5);
-  t.like(queue.update(reading({ latenciesMs: times(2, 100) })), { rejectedShare: 0 });
-  for (let tick = 0; tick < 20; tick++) policy = queue.update(reading({ latenciesMs: [100] }));
-  t.is(policy, undefined);
+test('the first task takes the held requests in steps, and nobody is rejected meanwhile', (t) => {
+  const queue = new RequestQueue();
+  const held = { arrived: 50, waiting: 200, left: 50 };
+  t.like(queue.update(reading({}, held)), { firstLimit: 2, rejectedShare: 0 });
+  const policy = queue.update(reading({ a: { active: 2, sent: 2 } }, held));
+  t.like(policy, { limits: new Map([['a', 3]]), isSaturated: false, rejectedShare: 0 });
 });
 
-test('new requests are admitted while old ones expire, so that those do not flood the task', (t) => {
-  const queue = calmQueue();
-  const { active } = overload(queue);
-  const fields = { arrived: 20, waiting: 400 };
-  queue.update(reading({ active: 3, sent: 3, abandonedMs: times(active, 2000) }, fields));
-  const expired = { active: 5, sent: 20, abandonedMs: times(18, 600) };
-  t.like(queue.update(reading(expired, fields)), { isNewestFirst: true });
-  t.true((queue.update(reading(expired, fields))?.rejectedShare ?? 1) < 0.5);
+test('only a task with a slow request or a limit is watched', (t) => {
+  const queue = new RequestQueue();
+  const quick = { active: 9, sent: 200, responses: 200 };
+  queue.update(reading({ quick, slow: { ...quick, slow: 1 }, stuck: { active: 1 } }));
+  t.deepEqual(queue.watched, ['slow', 'stuck']);
+  for (let tick = 0; tick < 8; tick++) queue.update(reading({ quick, slow: quick }));
+  t.deepEqual(queue.watched, []);
 });
 
-test('requests that have spent their patience in the queue lower the limit, also after a quick page', (t) => {
-  const queue = calmQueue();
-  const { active } = overload(queue);
-  const fields = { arrived: 20, waiting: 400 };
-  const limitAfter = (task: Partial<TaskReading>) =>
-    queue.update(reading(task, fields))?.limits.get('a') ?? 0;
-  limitAfter({ active: 5, sent: 0, latenciesMs: times(active - 5, 450) });
-  const before = limitAfter({ active: 5, latenciesMs: times(2, 300) });
-  t.true(limitAfter({ active: 5, sent: 7, abandonedMs: times(7, 600) }) < before);
-});
-
-test('a service without a task has a limit for its first one, and rejects nobody', (t) => {
-  const policy = new RequestQueue().update(
-    reading(undefined, { arrived: 9, waiting: 99, left: 9 }),
-  );
-  t.like(policy, { firstLimit: 2, rejectedShare: 0, isSaturated: false });
-});
-
-test('a fixed limit applies at any load', (t) => {
-  const policy = new RequestQueue(7).update(reading({ latenciesMs: [100] }));
-  t.like(policy, { limits: new Map([['a', 7]]), firstLimit: 7, isNewestFirst: false });
+test('a fixed limit applies at any load, and needs no reports', (t) => {
+  const queue = new RequestQueue(3);
+  t.like(queue.update(reading({ a: { active: 3 } })), {
+    limits: new Map([['a', 3]]),
+    firstLimit: 3,
+  });
+  t.deepEqual(queue.watched, []);
 });
 
 test('any sequence of readings gives whole limits of at least 1, and a valid share', (t) => {
   const random = new SeededRandom(1);
   const upTo = (max: number) => (random.next() < 0.3 ? 0 : Math.floor(max ** random.next()));
-  const list = () => Array.from({ length: upTo(20) }, () => upTo(60_000));
   let limited = 0;
   for (let round = 0; round < 50; round++) {
     const queue = new RequestQueue();
     for (let tick = 0; tick < 100; tick++) {
-      const counts = { active: upTo(500), sent: upTo(500), responses: upTo(50) };
-      const task =
-        tick % 17 === 0
-          ? undefined
-          : { ...counts, latenciesMs: list(), filesMs: list(), abandonedMs: list() };
-      const fields = {
-        arrived: upTo(900),
-        waiting: upTo(900),
-        left: upTo(90),
-        weight: 1 + upTo(9),
-      };
-      const policy = queue.update(reading(task, { ...fields, elapsedMs: upTo(100_000) }));
+      const a = Object.fromEntries(Object.keys(IDLE).map((key) => [key, upTo(500)]));
+      const counts = { arrived: upTo(900), waiting: upTo(900), left: upTo(90) };
+      const fields = { ...counts, elapsedMs: 1 + upTo(100_000) };
+      const policy = queue.update(reading(tick % 17 === 0 ? {} : { a }, fields));
       if (policy === undefined) continue;
       limited += 1;
       const { limits, firstLimit, rejectedShare } = policy;
-      const areWhole = [firstLimit, ...limits.values()].every((n) => Number.isInteger(n) && n >= 1);
+      const areWhole = [firstLimit, ...limits.values()].every((n) => Math.floor(n) === n && n >= 1);
       if (!areWhole || !(rejectedShare >= 0 && rejectedShare <= 1))
-        t.fail(
-          `round ${round}, tick ${tick}: ${[...limits.values()]} ${firstLimit} ${rejectedShare}`,
-        );
+        t.fail(`round ${round}, tick ${tick}: ${[...limits.values()]} ${rejectedShare}`);
     }
   }
   t.true(limited > 1000);
