@@ -68,12 +68,12 @@ function lossesText({ abandoned, rejected, shed = 0, lost, failed }: RouteWindow
 
 /** Explains why a metric that misses its target proposes no more than `replicas` tasks. */
 export function findingOf(state: CapacityState, replicas: number, s: Situation): Read['finding'] {
-  const { trial, bottleneck, wokenAtMs } = state;
+  const { trial, bottleneck, wokenAtMs, endedAtMs } = state;
   const isCalm = isMet(s.current, s) && !s.windows.queue;
   if (trial) return isCalm ? undefined : trialFinding(trial, s.replicas, pointText);
   if (bottleneck) return bottleneckFinding(bottleneck, replicas, pointText);
-  // Slow responses of the first task after a start from zero do not show a bottleneck.
-  const isWarm = windowsSince(s, wokenAtMs + s.warmupMs).includes(s.current);
+  // Slow responses of the first task after a start from zero, or of an overload that has ended, do not show a bottleneck.
+  const isWarm = windowsSince(s, Math.max(wokenAtMs + s.warmupMs, endedAtMs)).includes(s.current);
   if (!isWarm || s.current.missed * s.current.timed < FEW || !isUnreachable(s)) return undefined;
   const observed = 'responses are slow although requests do not queue';
   return { reason: 'bottleneck', message: `more replicas do not help: ${observed}`, observed };

@@ -75,7 +75,7 @@ export function withStep(state: State, trial: Partial<Trial>, now: Measurement, 
   const capacity = known > 0 && needOf(before, known) > ready ? known : undefined;
   const growth = Math.min(GROWTH.max, Math.max(GROWTH.min, needOf(before, atLeast || 1) / ready));
   // A queue's first samples have few requests, so a single task could come too late.
-  const least = before.waiting && !capacity ? ready + 3 : 0;
+  const least = before.waiting ? ready + 3 : 0;
   const replicas = Math.max(least, ceil(capacity ? needOf(before, capacity) : growth * ready));
   // The tasks look too quick in a queue's first second, when static files overtake the pages, and by chance in a shorter sample.
   const isReliable = !before.waiting || (trial.before && (before.windowMs ?? 0) > 900);

@@ -50,11 +50,11 @@ test('a short sample of the queue does not raise the peak rate of a task', (t) =
   t.is(peakAfter(1_000), 9);
 });
 
-test('a small burst adds three tasks while their capacity is unknown', (t) => {
+test('a small burst adds three tasks whether or not their capacity is known', (t) => {
   const point = { ...sample(1, 10, 1_000), demand: 15, waiting: 6 };
   const replicasWith = (showsCapacity: boolean) =>
     withStep(STATE, {}, { point, showsCapacity }, situation()).trial.replicas;
-  t.deepEqual([replicasWith(false), replicasWith(true)], [4, 2]);
+  t.deepEqual([replicasWith(false), replicasWith(true)], [4, 4]);
 });
 
 for (const [served, isBottleneck] of [
