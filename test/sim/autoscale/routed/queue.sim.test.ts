@@ -6,12 +6,12 @@ import { QUEUE_CASES } from './queue-cases.ts';
 /** The rows of "Limits of the automatic queue" in docs/reference/http-routes.md, and the pairs that they explain. */
 const KNOWN_LIMITS = [
   // The server queues requests internally.
-  /^(burst|overload|gradual overload).*: (internal pool|shared CPU)$/,
+  /^(?!burst, slow start: internal)(burst|overload|gradual overload).*: (internal pool|shared CPU)$/,
   // The requests that the tasks have already read take longer than visitors wait.
   /^overload by slower pages: shared CPU, few threads$/,
-  /^overload of a database: two workers$/,
   // One request from each proxy takes longer than visitors wait.
   /^overload by slower pages: one worker, slow pages$/,
+  /^overload of a database: two workers$/,
 ];
 
 const pairs = Object.entries(QUEUE_CASES).flatMap(([name, { run, servers }]) =>
