@@ -56,6 +56,7 @@ const SYNCHRONOUS = [
   'agent/network/kernel/io/{change-detection,forwarding,network-features,wireguard-device}.ts',
   'agent/network/overlay/io/wireguard.ts',
   'agent/network/paths/io/probe-links.ts',
+  'agent/network/proxy/backlog/io/{read-backlog,reporter}.ts',
   'agent/network/proxy/haproxy/io/open-haproxy.ts',
   'agent/network/proxy/io/{installed-haproxy,launcher,process-tree}.ts',
   'agent/settings/io/{directory-locks,host-config-file}.ts',

@@ -63,7 +63,7 @@ export const NIGHTLY = [
  */
 export const SHORT = [
   'test/e2e/smoke.test.ts',
-  'test/released.test.ts',
+  'test/{blocking-calls,message-matching,modules,released}.test.ts',
   'test/manager/raft/io/{consensus,peer-transport,worker}.test.ts',
 ];
 
