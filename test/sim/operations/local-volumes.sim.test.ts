@@ -4,9 +4,16 @@ import { listVolumeLocations } from '../../../manager/api/control/volumes/volume
 import { dataLeftBehind } from '../../../manager/problems/data.ts';
 import { isNeededCopy } from '../../../manager/safety/needed-copies.ts';
 import { removeAction, updateAction } from '../../../manager/store/tables.ts';
-import { type Service, type ServiceSpec, TaskSpec } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Service,
+  type ServiceSpec,
+  TaskSpec,
+  TaskState,
+} from '../../../shared/gen/shoal/v1/objects.ts';
+import { LIFECYCLE_LABEL } from '../../../shared/labels/names.ts';
 import { locationEvent } from '../../../shared/model/cluster/swarm-events.ts';
 import { withReplicas } from '../../../shared/model/service/replicas.ts';
+import { isBetweenRuns } from '../../../shared/model/service/restart-policy.ts';
 import { Client } from './client.ts';
 import { isLive } from './oracle/facts.ts';
 import { NODES, startWorkers } from './scripts/moves.ts';
@@ -78,6 +85,19 @@ test('the record is forgotten once the user has removed the service and the volu
   world.host('n1').disk.volumes.clear();
   await world.run(700_000);
   t.is(record(world), undefined);
+});
+
+test('choosing the copy of a container that waits for its restart keeps the id of that copy', async (t) => {
+  const { world, client } = await start();
+  const end = { state: TaskState.FAILED, afterMs: 300 };
+  world.behaviorOf = () => ({ pullMs: 50, readyMs: 50, stopMs: 300, end });
+  const labels = { [LIFECYCLE_LABEL]: 'compose' };
+  await addService(client, 'db', { data: ['data'], labels, task: on('n1') });
+  t.true(await world.reaches(() => client.tasks('db').some(isBetweenRuns), 10_000, 50));
+  const before = record(world)?.copyId;
+  await client.changeLocation('use', 'data', 'n1');
+  t.truthy(before);
+  t.is(record(world)?.copyId, before);
 });
 
 test('a task waits for a lost node by default, names the choices, and starts empty on request', async (t) => {

@@ -12,6 +12,7 @@ import {
   type VolumeLocation,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isPreStart } from '../../../../shared/model/service/pre-start.ts';
+import { isBetweenRuns } from '../../../../shared/model/service/restart-policy.ts';
 import { isHostPath } from '../../../../shared/model/volume/bind-paths.ts';
 import { isBoundTo } from '../../../../shared/model/volume/copy-records.ts';
 import { taskSpecOf } from '../../../../shared/model/volume/kept-mounts.ts';
@@ -81,8 +82,9 @@ export function useCopy(
   const location = selectedCopy(view, choice);
   if (location === undefined) return [draft.create(volume, place)];
   const set = setOfLocation(view, location);
-  const isRunning = ({ nodeId, status }: Task) =>
-    nodeId === node.id && status?.state === TaskState.RUNNING;
+  // A container that waits for its restart also needs the copy's present id.
+  const usesCopy = (task: Task) =>
+    task.nodeId === node.id && (task.status?.state === TaskState.RUNNING || isBetweenRuns(task));
   // The volumes that were left on the node together with this one return too.
   const isAffected = (one: VolumeLocation) =>
     location.nodeId === node.id
@@ -94,7 +96,7 @@ export function useCopy(
     if (rival !== undefined && rival.id !== one.id) displace(view, draft, rival, one);
     // A copy that is in use keeps its id. Otherwise, the node adopts whichever volume it has.
     if (one.nodeId !== node.id) draft.relocate(one, place, 'abandon');
-    else if (one.id === location.id && !activeTasks(set).some(isRunning))
+    else if (one.id === location.id && !activeTasks(set).some(usesCopy))
       draft.relocate(one, place, 'holds-nothing');
     abandonLeft(draft, draft.update(one));
   }
