@@ -110,8 +110,10 @@ export class SlotData {
     if (isWriting || isOutdated) {
       const isFirst = history === undefined;
       history ??= this.#newHistory(host, task, name);
-      // The slot has failed over before this first write of a task that is cut off.
-      if (isFirst && !host.isConnected && slot.taskId !== task.id) history.isReleased = true;
+      // The slot has failed over before this first write, while the task's host was cut off.
+      const failedOverAtMs = this.#assignments.get(slot.taskId ?? '')?.atMs ?? Infinity;
+      const wasCutOff = !host.isConnected || failedOverAtMs < host.changedAtMs;
+      if (isFirst && wasCutOff && slot.taskId !== task.id) history.isReleased = true;
       world.lineage.append(copy);
       Object.assign(history, { lastWrite: copy.lastWrite, nodeId: host.id });
       this.#historyOfWrite.set(copy.lastWrite, history);
