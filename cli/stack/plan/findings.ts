@@ -88,7 +88,10 @@ export async function findingsOf(
   const { transition, networks, facts, envFiles, importedFiles } = deployment.planInput;
   const [reported, ofContainers, secretFiles] = await Promise.all([
     ofManagers,
-    readContainerFacts(engine, transition, deployment.planInput.earlySearches),
+    readContainerFacts(engine, transition, {
+      early: deployment.planInput.earlySearches,
+      leftOver: facts.leftOver ?? [],
+    }),
     secretFileFindings(engine, deployment.stack, deployment.builds, transition),
   ]);
   const ofCluster = reported

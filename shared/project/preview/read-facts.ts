@@ -4,14 +4,15 @@ import type { ReleaseJson } from '../../docker/api/release.ts';
 import type { TaskJson } from '../../docker/api/swarm.ts';
 import { isBindVolumeName } from '../../model/volume/derived-volumes.ts';
 import { isVolumeName } from '../../model/volume/volume-name.ts';
-import type {
-  EarlierSpec,
-  Facts,
-  KeptVolume,
-  StorageState,
-  Transition,
-  UncheckedFact,
-  WrittenFiles,
+import {
+  absentFrom,
+  type EarlierSpec,
+  type Facts,
+  type KeptVolume,
+  type StorageState,
+  type Transition,
+  type UncheckedFact,
+  type WrittenFiles,
 } from '../plan/facts.ts';
 import { viewOfJson } from '../plan/json-view.ts';
 import { isPerNode, placesOf } from '../plan/places.ts';
@@ -29,7 +30,7 @@ import { readTogether } from '../steps/read-together.ts';
 import { stackPath } from '../steps/release.ts';
 import type { EarlySearches } from './early-searches.ts';
 import { type LimitFacts, readLimitFacts } from './read-limits.ts';
-import { type ServiceFiles, TaskSearches, tasksPath } from './task-searches.ts';
+import { keptOf, type ServiceFiles, TaskSearches, tasksPath } from './task-searches.ts';
 
 const MAX_ATTEMPTS = 3;
 
@@ -44,7 +45,7 @@ type ContainerFacts = Required<
 export async function readContainerFacts(
   api: FactReader,
   transition: Transition,
-  early?: EarlySearches,
+  { early, leftOver = [] }: Pick<Facts, 'leftOver'> & { early?: EarlySearches | undefined } = {},
 ): Promise<ContainerFacts & LimitFacts> {
   const gainsVolume = servicesWithNewVolumes(transition);
   const [lookups, searches] = [new ImageLookups(api), new TaskSearches(api)];
@@ -68,6 +69,7 @@ export async function readContainerFacts(
       return facts;
     }),
   );
+  keptVolumes.push(...(await readLeftOverVolumes(api, transition, leftOver)));
   const nextImageVolumes = new Map<string, readonly string[]>();
   const next = await readTogether(
     servicesWithVacatedPaths(transition),
@@ -90,6 +92,19 @@ export async function readContainerFacts(
     ...limits,
     ...(keptVolumes.length > 0 && { keptVolumes }),
   };
+}
+
+/** Returns the kept volumes of the services that stay although they have left the files, because a new service can be one's new name. */
+async function readLeftOverVolumes(
+  api: FactReader,
+  { before, after }: Transition,
+  leftOver: readonly string[],
+): Promise<KeptVolume[]> {
+  if (absentFrom(after, before).length === 0) return [];
+  const volumes = await readTogether(leftOver, async (service) =>
+    keptOf(await api.get<TaskJson[]>(tasksPath(service))).map((one) => ({ ...one, service })),
+  );
+  return volumes.flat();
 }
 
 /** Repeats a search with gaps, because those stop a script. Reading the tasks again waits for the end of an election. */

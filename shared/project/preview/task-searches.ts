@@ -41,7 +41,8 @@ function hasRestarted({ DesiredState, Status }: TaskJson): boolean {
   return isWanted && Status.Restarts !== undefined && Status.ReadyAt !== undefined;
 }
 
-function keptOf(tasks: readonly TaskJson[]): ServiceFiles['kept'] {
+/** Returns the kept mounts of the tasks that are meant to run. */
+export function keptOf(tasks: readonly TaskJson[]): ServiceFiles['kept'] {
   const kept = tasks
     .filter(({ DesiredState }) => ['ready', 'running'].includes(DesiredState))
     .flatMap(({ Spec }) => Spec.ContainerSpec?.Mounts ?? [])

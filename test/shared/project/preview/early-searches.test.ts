@@ -39,7 +39,7 @@ for (const [title, service, search, isExpired, expected] of [
     await early.filesOf(service);
     if (isExpired) expiry.abort();
     const cluster = clusterWith(() => reportOf('/late'));
-    const { writtenFiles, unchecked } = await readContainerFacts(cluster, TRANSITION, early);
+    const { writtenFiles, unchecked } = await readContainerFacts(cluster, TRANSITION, { early });
     t.like(writtenFiles.get('shop_web'), { directories: [{ path: expected }], isComplete: true });
     t.deepEqual(unchecked, []);
   });

@@ -1,4 +1,6 @@
 import test from 'ava';
+import { ANONYMOUS_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { keptMountOf } from '../../../../shared/model/volume/kept-mounts.ts';
 import { specTransition } from '../../../../shared/project/plan/json-facts.ts';
 import {
   type FactReader,
@@ -81,6 +83,22 @@ test('readContainerFacts() reads the running image and the tasks of a service th
       unchecked: [],
     });
   }
+});
+
+test('readContainerFacts() reads the kept volumes of a left-over service if another is created', async (t) => {
+  const owner = { serviceId: 's1', serviceName: 'shop_db', serviceLabels: {} };
+  const { source } = keptMountOf(owner, '/data', false);
+  const VolumeOptions = { Labels: { [ANONYMOUS_VOLUME_LABEL]: '' } };
+  const ContainerSpec = { Mounts: [{ Source: source, Target: '/data', VolumeOptions }] };
+  const api = clusterWith({ '/tasks': [{ DesiredState: 'running', Spec: { ContainerSpec } }] });
+  const [before, options] = [specsOf('/data'), { leftOver: ['shop_db'] }];
+  const added = stackOf({ services: { store: { image: 'db:1', volumes: ['/data'] } } }).services;
+  const keptWith = async (after: typeof before) =>
+    (await readContainerFacts(api, specTransition(before, after), options)).keptVolumes;
+  t.deepEqual(await keptWith([...before, ...added]), [
+    { service: 'shop_db', source, target: '/data', isOfImage: false },
+  ]);
+  t.is(await keptWith(before), undefined);
 });
 
 test('readContainerFacts() reads the next image of a service whose volume leaves its path', async (t) => {
