@@ -166,11 +166,18 @@ export function planCarries(
       entries.find((entry) => entry.name === name),
     );
     if (former === undefined || taker === undefined) continue;
-    const own = carriesOf(store, entries, { former, taker, path: replacement.path });
+    const parties = { former, taker, path: replacement.path };
     const refuse = (why: string, code: ErrorCode = 'failed-precondition') => {
       const message = `its data at ${replacement.path} cannot be copied: ${why}`;
       refusals.push({ entry: taker, error: new ShoalError(code, message) });
     };
+    // The other refusals describe the state of the storage, so they require the permission to mount it.
+    const ofStorage = storageDenial(store, rules.caller, parties);
+    if (ofStorage !== undefined) {
+      refuse(ofStorage, 'permission-denied');
+      continue;
+    }
+    const own = carriesOf(store, entries, parties);
     if (typeof own === 'string') {
       refuse(own);
       continue;
@@ -268,6 +275,14 @@ export function placeText(place: DataPlace | undefined): string {
 }
 
 type Parties = Readonly<{ former: Entry; taker: Entry; path: string }>;
+
+/** Returns the permission that a user lacks to mount the old or the new storage of the first slot. */
+function storageDenial(view: ReadView, caller: Caller, { former, taker, path }: Parties) {
+  const names = [former.live?.spec, taker.spec].flatMap(
+    (spec) => (spec && storageAt(spec, path, 1).name) || [],
+  );
+  return transferDenial(view, caller, names.map(localEnd));
+}
 
 /** Returns the carries of one replacement, or why there can be none. */
 function carriesOf(

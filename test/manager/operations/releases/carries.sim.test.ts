@@ -837,6 +837,28 @@ for (const [title, from, to, caller, message] of [
   });
 }
 
+test('an operator learns nothing about the state of a volume that is outside the scope', async (t) => {
+  const { world } = t.context;
+  await world.deploy([writer('db', 'old')]);
+  const refusals = () => refusalsOf(world, writer('db', 'shop_new'), TEAM);
+  const before = await refusals();
+  t.regex(before, FOREIGN);
+  await world.cluster.cutOff(world.ready('db')[0]?.nodeId ?? '');
+  await world.cluster.run(3_000);
+  t.regex(await refusalsOf(world, writer('db', 'shop_new')), /has it, and is down/);
+  t.is(await refusals(), before);
+});
+
+test('an operator learns nothing about a target that is outside the scope', async (t) => {
+  const { world, files } = t.context;
+  await world.deploy([writer('db', 'shop_old')]);
+  const refusals = () => refusalsOf(world, writer('db', 'other'), TEAM);
+  const before = await refusals();
+  files.writes.set(`${world.ready('db')[0]?.nodeId} other`, 1);
+  t.regex(await refusalsOf(world, writer('db', 'other')), /already has other data/);
+  t.is(await refusals(), before);
+});
+
 test('an operator copies between the volumes of the scope, also in an undo and a rollback', async (t) => {
   const { world } = t.context;
   const options = { ...KEEP, caller: TEAM };
