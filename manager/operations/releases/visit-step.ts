@@ -36,6 +36,8 @@ export type Observation = Readonly<{
   sentAtMs: number;
   nowMs: number;
   hasBackend: boolean;
+  /** Whether the release has not changed the service, and its tasks have been lost with their nodes. */
+  hasLostNodes?: boolean;
   /** The remaining fields matter only for a new address. */
   hasCrashed?: boolean;
   /** Whether the address is a published port whose task may hang in its start. */
@@ -53,6 +55,7 @@ const NOTICE_MS = 5_000;
 /** The status of a probe whose task has refused the connection, or has not responded in the route's protocol. */
 const BAD_GATEWAY = 502;
 const NO_PROBE = 'no node could send a probe';
+const NODE_DOWN = 'no task is ready, because a node is down';
 const PROBE_REMEDY = `set ${PORT_PROBE_LABEL}=false in "deploy.labels"`;
 const HISTORIES = {
   worked: 'worked before this release',
@@ -100,6 +103,8 @@ function stepKnown(state: VisitState, past: keyof typeof HISTORIES, seen: Observ
   const isRecent = nowMs - state.sinceMs < BROKEN_MS;
   if (visit === undefined) {
     if (isRecent) return { state };
+    // A rollback would not restore the site.
+    if (seen.hasLostNodes) return { state, result: failed(address, NODE_DOWN, 'warning') };
     if (!seen.hasBackend) {
       const reason = `${regression(BROKEN_MS)}: no task is ready`;
       return { state, result: failed(address, reason, 'failure') };

@@ -21,6 +21,7 @@ import { backendsOf } from '../../integrations/traffic/backends.ts';
 import type { TrafficMonitor } from '../../integrations/traffic/monitor.ts';
 import { targetsOf } from '../../integrations/traffic/targets.ts';
 import { takesTraffic } from '../../model/nodes/items.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import { hasOutdatedPorts } from '../../model/routes/route-readiness.ts';
 import { specOf } from '../../model/services/release-specs.ts';
 import { failingKey, kindOf, stateOf } from '../../model/services/releases.ts';
@@ -35,6 +36,7 @@ import {
   unchecked,
   type Visited,
 } from './address-results.ts';
+import { lastStarted } from './carry-sites.ts';
 import { observe } from './observe.ts';
 import { releaseId } from './record.ts';
 import type { Failure } from './step.ts';
@@ -228,6 +230,7 @@ export class ReleaseVisits {
         nowMs,
         starter,
         hasBackend: hasBackend(store, service, address),
+        hasLostNodes: visit === undefined && hasLostNodes(store, release, service),
       };
       const mayHaveExited = past === 'new' && !visit?.status;
       if (mayHaveExited) await sleepOrAbort(clock, EXIT_REPORT_MS, signal);
@@ -366,6 +369,15 @@ function hasUnforwardedUdpPort({ store, liveness }: VisitDeps, { services }: Rel
 
 function hasBackend(view: ReadView, service: Service, { target }: Address): boolean {
   return backendsOf(view, service, target.route ?? { port: target.port.targetPort }).length > 0;
+}
+
+/** Reports whether a release has not changed a service, and the last started task of each replica is on a node that is down. */
+function hasLostNodes(view: ReadView, { services }: Release, { id }: Service): boolean {
+  if (services.some(({ serviceId, applied }) => serviceId === id && applied)) return false;
+  const last = replicaTasks(view, id)
+    .filter(({ desiredState, slot }) => isWanted(desiredState) || slot === 0)
+    .flatMap(({ slot, nodeId }) => lastStarted(view, id, slot, nodeId) ?? []);
+  return last.length > 0 && last.every(({ nodeId }) => isDown(view.get('node', nodeId)));
 }
 
 /** Reports whether the last task of one of the replicas has failed, in a service that the release waits for. */

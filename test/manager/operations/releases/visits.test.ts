@@ -2,6 +2,8 @@
 import anyTest, { type TestFn } from 'ava';
 import { lacksPort } from '../../../../manager/operations/releases/visits.ts';
 import { Task, TaskState, type TaskStatus } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CreateReleaseRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
+import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 import { report } from './report.ts';
 
@@ -161,6 +163,37 @@ test('a release fails if the task behind an address exits for good', async (t) =
   const mode = { $case: 'replicated', value: { replicas: 1 } } as const;
   await world.submit([spec('web', 'job:200', { endpoint: PORT, update, task, mode })]);
   t.regex((await ended(world)).message, /worked before this release.*: no task is ready$/);
+});
+
+test('an unchanged site that loses its node during a release causes only a warning', async (t) => {
+  const world = t.context;
+  const { cluster } = world;
+  const [lost, other] = cluster.hosts;
+  const on = (id = '') => ({ task: { placement: { constraints: [`node.id==${id}`] } } });
+  const web = spec('web', 'web:200', {
+    labels: { 'shoal.http.host': 'shop.test' },
+    ...on(lost?.id),
+  });
+  await world.deploy([web, spec('worker', 'worker:1', on(other?.id))]);
+  const next = spec('worker', 'worker:2', on(other?.id));
+  const changes = [{ action: 'update', name: next.name, spec: next }];
+  const value = { changes, watched: [web.name, next.name] };
+  const plan = { $case: 'deployment', value } as const;
+  await world
+    .api()
+    .create(CreateReleaseRequest.fromPartial({ stack: STACK, timeoutMs: LIMIT_MS, plan }));
+  await cluster.until('the first change', () => world.images().worker === 'worker:2', 5_000, 10);
+  // A proxy returns this status until the managers have detected the loss.
+  cluster.outside.statusOf = () => 502;
+  await cluster.run(3_000);
+  lost?.die();
+  const { verdict } = await ended(world);
+  t.deepEqual(world.summary(), ['1 deploy deployed', '2 deploy deployed']);
+  t.like(verdict?.addresses[0], {
+    result: 'failed',
+    severity: 'warning',
+    reason: 'no task is ready, because a node is down',
+  });
 });
 
 test('a new service that crashes without ever having responded fails its release', async (t) => {
