@@ -6,36 +6,33 @@ import (
 	"log"
 	"net/http"
 	"os"
+	"runtime"
 	"strconv"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
-func compute(rounds int) {
+const clockThreadCPUTime = 3
+
+func threadTime() time.Duration {
+	var now syscall.Timespec
+	syscall.RawSyscall(syscall.SYS_CLOCK_GETTIME, clockThreadCPUTime, uintptr(unsafe.Pointer(&now)), 0)
+	return time.Duration(now.Nano())
+}
+
+// compute uses the given CPU time. A goroutine has no CPU clock, so it keeps its thread and reads the thread's clock.
+func compute(duration time.Duration) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
 	var block [4096]byte
-	for round := 0; round < rounds; round++ {
+	for end := threadTime() + duration; threadTime() < end; {
 		block[0] = sha256.Sum256(block[:])[0]
 	}
 }
 
-func cpuNs() int64 {
-	var usage syscall.Rusage
-	syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
-	return usage.Utime.Nano() + usage.Stime.Nano()
-}
-
-// roundsFor returns the rounds that take ms of CPU time. A goroutine has no CPU clock of its own.
-func roundsFor(ms int) int {
-	rounds := 0
-	for end := cpuNs() + int64(ms)*1e6; cpuNs() < end; rounds += 10 {
-		compute(10)
-	}
-	return rounds
-}
-
 func main() {
 	cpuMs, _ := strconv.Atoi(os.Getenv("CPU_MS"))
-	rounds := roundsFor(4*cpuMs) / 4
 	workers, err := strconv.Atoi(os.Getenv("WORKERS"))
 	if err != nil {
 		workers = 1 << 30
@@ -52,7 +49,7 @@ func main() {
 		}
 		pool <- struct{}{}
 		time.Sleep(time.Duration(waitMs) * time.Millisecond)
-		compute(rounds)
+		compute(time.Duration(cpuMs) * time.Millisecond)
 		<-pool
 		response.Write([]byte("page\n"))
 	})
