@@ -1,5 +1,6 @@
 import { alignedMs, type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import { FaultLog } from '../../../shared/fault-log.ts';
 import type { Host, MeshHost } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { MeshPhase, type MeshReport, OverlayReach } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
@@ -83,7 +84,7 @@ export class MeshNode implements Mesh {
   readonly #mtus: MtuMonitor;
   readonly #probing: Promise<void>;
   #areRoutesOutdated = false;
-  #routeFault: string | undefined;
+  readonly #routeFault: FaultLog;
   #own: MeshHost | undefined;
   /** The other members, and those of them that are configured as peers. */
   #members: readonly Readonly<{ hostname: string; mesh: MeshHost }>[] = [];
@@ -97,7 +98,7 @@ export class MeshNode implements Mesh {
   #key = '';
   #isKeySpread = false;
   #keyTimer: Timer | undefined;
-  #fault: string | undefined;
+  readonly #fault: FaultLog;
   #appliedPhase: MeshPhase = MeshPhase.OFF;
   #isolatedRounds = 0;
   #isConnected = true;
@@ -107,6 +108,8 @@ export class MeshNode implements Mesh {
 
   constructor(deps: Deps) {
     this.#deps = deps;
+    this.#fault = new FaultLog(deps.log, 'failed to set up the mesh, will retry');
+    this.#routeFault = new FaultLog(deps.log, 'failed to set the MTU of a path, will retry');
     this.#mtus = new MtuMonitor(
       {
         probe: (number, sizeBytes) => deps.device.probeSize(number, sizeBytes),
@@ -126,7 +129,7 @@ export class MeshNode implements Mesh {
   }
 
   async apply(settings: MeshSettings, hosts: ReadonlyMap<string, Host>, verify: boolean) {
-    const { device, log } = this.#deps;
+    const { device } = this.#deps;
     const { nodeId, mtu, dataPathPort } = settings;
     const own = hosts.get(nodeId)?.mesh;
     if (own === undefined) return;
@@ -135,7 +138,7 @@ export class MeshNode implements Mesh {
     );
     try {
       const { number, phase } = own;
-      const isBroken = this.#fault !== undefined || !device.exists();
+      const isBroken = this.#fault.current !== undefined || !device.exists();
       const key = await device.prepare({ number, phase, mtu, dataPathPort }, verify || isBroken);
       this.#followKey(key, own);
       this.#peers = members.flatMap(({ mesh }) => (isUsable(mesh) && mesh.key !== key ? mesh : []));
@@ -145,13 +148,10 @@ export class MeshNode implements Mesh {
       );
       const planned = planPeers(own, this.#peers, this.#withoutPrivatePath);
       await device.setPeers(planned, this.#isKeySpread);
-      this.#fault = undefined;
+      this.#fault.succeeded();
     } catch (error) {
       // The tasks of this host do not depend on the mesh, and its traffic cannot leave in clear text.
-      const fault = messageOf(error);
-      if (fault !== this.#fault)
-        log.warn('failed to set up the mesh, will retry', { error: fault });
-      this.#fault = fault;
+      this.#fault.failed(error);
     }
     this.#own = own;
     this.#members = members;
@@ -189,7 +189,8 @@ export class MeshNode implements Mesh {
 
   /** One manager is enough, because it relays to the nodes that have no direct path. */
   joinProblem(unknown: string): string | undefined {
-    if (this.#fault !== undefined) return `the node cannot set up the mesh: ${this.#fault}`;
+    if (this.#fault.current !== undefined)
+      return `the node cannot set up the mesh: ${this.#fault.current}`;
     const managers = this.#relays().filter(({ isDown }) => !isDown);
     const states = managers.map(({ number }) => this.#monitor.stateOf(number));
     if (states.length === 0 || states.includes('unknown')) return unknown;
@@ -255,7 +256,7 @@ export class MeshNode implements Mesh {
   async #probeManagers(): Promise<void> {
     const { device } = this.#deps;
     const own = this.#own;
-    if (!own?.isJoining || this.#fault !== undefined) return;
+    if (!own?.isJoining || this.#fault.current !== undefined) return;
     const unknown = this.#relays().filter(
       ({ number, isDown }) => !isDown && this.#monitor.stateOf(number) === 'unknown',
     );
@@ -285,7 +286,7 @@ export class MeshNode implements Mesh {
       const pause = sleepOrAbort(clock, pauseMs, signal);
       await Promise.all([...probes, routes, pause]);
       if (own === undefined || signal.aborted) continue;
-      if (round % REPAIR_ROUNDS === 0 && (this.#fault !== undefined || !device.exists()))
+      if (round % REPAIR_ROUNDS === 0 && (this.#fault.current !== undefined || !device.exists()))
         requestApply();
       const wasIsolated = this.#isolatedRounds > 0;
       // Without a session, this node does not learn that its peers are down, so their silence confirms nothing.
@@ -315,7 +316,7 @@ export class MeshNode implements Mesh {
   /** Gives the route to each peer the MTU of its first hop. A relay applies the MTU of the second hop. */
   async #updateRoutes(): Promise<void> {
     const own = this.#own;
-    if (!this.#areRoutesOutdated || own === undefined || this.#fault !== undefined) return;
+    if (!this.#areRoutesOutdated || own === undefined || this.#fault.current !== undefined) return;
     this.#areRoutesOutdated = false;
     const relays = this.#relays();
     const mtus = new Map<number, number>();
@@ -325,13 +326,10 @@ export class MeshNode implements Mesh {
     }
     try {
       await this.#deps.device.setMtus(mtus);
-      this.#routeFault = undefined;
+      this.#routeFault.succeeded();
     } catch (error) {
       this.#areRoutesOutdated = true;
-      const fault = messageOf(error);
-      if (fault !== this.#routeFault)
-        this.#deps.log.warn('failed to set the MTU of a path, will retry', { error: fault });
-      this.#routeFault = fault;
+      this.#routeFault.failed(error);
     }
   }
 
@@ -389,7 +387,7 @@ export class MeshNode implements Mesh {
 
   /** Returns the reason why traffic would be lost if this node started to send through the mesh. */
   #obstacle(own: MeshHost): string | undefined {
-    if (this.#fault !== undefined) return `cannot set up the mesh: ${this.#fault}`;
+    if (this.#fault.current !== undefined) return `cannot set up the mesh: ${this.#fault.current}`;
     const relays = this.#relays();
     const unreached = this.#members.find(({ mesh }) => {
       const hop = relayBetween(own, mesh, relays) ?? mesh;
@@ -400,8 +398,8 @@ export class MeshNode implements Mesh {
 
   #reach(): Pick<MeshStatus, 'problem' | 'reach'> {
     const hasPeers = this.#members.some(({ mesh }) => !mesh.isDown);
-    if (this.#fault !== undefined) {
-      const problem = `this node cannot set up the mesh: ${this.#fault}`;
+    if (this.#fault.current !== undefined) {
+      const problem = `this node cannot set up the mesh: ${this.#fault.current}`;
       return { problem, reach: hasPeers ? OverlayReach.UNREACHABLE : undefined };
     }
     if (this.#isolatedRounds === 0) return { problem: undefined, reach: undefined };

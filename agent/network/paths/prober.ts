@@ -1,5 +1,5 @@
 import { alignedMs, type Clock, type Timer } from '../../../shared/clock.ts';
-import { messageOf } from '../../../shared/errors.ts';
+import { FaultLog } from '../../../shared/fault-log.ts';
 import type { BrokenPaths, FrozenNodes } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
@@ -89,10 +89,11 @@ export class PathProber {
   #connectedSinceMs: number | undefined;
   #silent = NO_SILENT_HOSTS;
   #report: BrokenPaths | undefined;
-  #fault: string | undefined;
+  readonly #fault: FaultLog;
 
   constructor(deps: PathProberDeps) {
     this.#deps = deps;
+    this.#fault = new FaultLog(deps.log, 'cannot probe other nodes');
   }
 
   get silent(): SilentHosts {
@@ -237,7 +238,7 @@ export class PathProber {
     const urgent = this.#monitor.urgent();
     this.#probed = (isRoutine ? this.#monitor.nextRound() : urgent).filter((id) => this.#send(id));
     this.#asked = this.#watched;
-    const isUrgent = urgent.length > 0 && this.#fault === undefined;
+    const isUrgent = urgent.length > 0 && this.#fault.current === undefined;
     const delayMs = isUrgent ? URGENT_MS : this.#routineAtMs - clock.monotonicMs();
     this.#timer = clock.after(delayMs, () => this.#round());
     this.#publish();
@@ -250,12 +251,10 @@ export class PathProber {
     const frame = path.answeredBy === 'process' ? path.responderFrame : path.frame;
     try {
       for (const networkId of path.target.networkIds) this.#deps.links.send(networkId, frame);
-      this.#fault = undefined;
+      this.#fault.succeeded();
       return true;
     } catch (error) {
-      const fault = messageOf(error);
-      if (fault !== this.#fault) this.#deps.log.warn('cannot probe other nodes', { error: fault });
-      this.#fault = fault;
+      this.#fault.failed(error);
       return false;
     }
   }

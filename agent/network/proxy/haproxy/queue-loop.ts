@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../../shared/clock.ts';
-import { messageOf } from '../../../../shared/errors.ts';
+import { FaultLog } from '../../../../shared/fault-log.ts';
 import type { Log } from '../../../../shared/log.ts';
 import type { RequestQueue } from '../queue/request-queue.ts';
 import type { QueuePolicy } from '../queue/types.ts';
@@ -73,6 +73,8 @@ const NO_QUEUE: Wanted = { baseLimit: NO_LIMIT, policy: undefined, sinceMs: 0 };
 export class QueueLoop {
   readonly #options: QueueLoopOptions;
   readonly #worker: QueueWorker;
+  readonly #askFault: FaultLog;
+  readonly #tickFault: FaultLog;
   /** By backend. */
   readonly #queues = new Map<string, Queue>();
   /** The queues that are read in each tick. Only these have a policy. */
@@ -80,13 +82,14 @@ export class QueueLoop {
   /** Set from the scheduling of a tick until its end. */
   #timer: Timer | undefined;
   #isNewWorker = true;
-  /** The last error that was logged. */
-  #fault: string | undefined;
   #isClosed = false;
 
   constructor(options: QueueLoopOptions, worker: QueueWorker) {
     this.#options = options;
     this.#worker = worker;
+    const { log } = options;
+    this.#askFault = new FaultLog(log, 'cannot ask the nodes for the backlogs of their tasks');
+    this.#tickFault = new FaultLog(log, 'cannot update the request queues of the HTTP proxy');
   }
 
   /** Starts to read the backends that have a queue, and ignores the others. */
@@ -225,21 +228,13 @@ export class QueueLoop {
       this.#timer = tickAfter(REPORT_MS);
       try {
         this.#options.backlogs.ask(watched);
+        this.#askFault.succeeded();
       } catch (error) {
-        this.#warn(error);
+        this.#askFault.failed(error);
       }
     };
     this.#timer =
       watched.length > 0 ? clock.after(Math.max(0, delayMs - REPORT_MS), ask) : tickAfter(delayMs);
-  }
-
-  #warn(error: unknown): void {
-    const fault = messageOf(error);
-    if (fault !== this.#fault)
-      this.#options.log.warn('cannot update the request queues of the HTTP proxy', {
-        error: fault,
-      });
-    this.#fault = fault;
   }
 
   async #tick(): Promise<void> {
@@ -258,9 +253,10 @@ export class QueueLoop {
           due.map(([backend]) => backend),
           reports,
         );
+        if (due.length > 0) this.#tickFault.succeeded();
       });
     } catch (error) {
-      this.#warn(error);
+      this.#tickFault.failed(error);
     }
     this.#timer = undefined;
     this.#schedule(Math.max(0, startMs + TICK_MS - clock.monotonicMs()));

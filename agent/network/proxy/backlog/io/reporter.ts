@@ -1,7 +1,7 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { existsSync, statSync } from 'node:fs';
 import type { Clock } from '../../../../../shared/clock.ts';
-import { messageOf } from '../../../../../shared/errors.ts';
+import { FaultLog } from '../../../../../shared/fault-log.ts';
 import type { Log } from '../../../../../shared/log.ts';
 import { openSockets } from '../../../kernel/io/namespace-sockets.ts';
 import type { LinkAddresses } from '../../../model/internal-addresses.ts';
@@ -16,14 +16,18 @@ type Deps = Pick<LinkAddresses, 'networkInner' | 'proxy'> & Readonly<{ clock: Cl
 export class BacklogReporter {
   readonly #deps: Deps;
   readonly #readings: BacklogReadings;
+  readonly #socketFault: FaultLog;
+  readonly #readFault: FaultLog;
   #socket: Socket | undefined;
   /** Identifies the socket's namespace, which a repair can replace under the same path. */
   #inode: number | undefined;
-  #fault: string | undefined;
 
   constructor(deps: Deps) {
     this.#deps = deps;
     this.#readings = new BacklogReadings(deps.clock);
+    const message = 'cannot report the backlogs of tasks to the HTTP proxies';
+    this.#socketFault = new FaultLog(deps.log, message);
+    this.#readFault = new FaultLog(deps.log, message);
   }
 
   /** Sets the namespace of the ingress network. With undefined, closes the socket. */
@@ -35,15 +39,16 @@ export class BacklogReporter {
     if (path === undefined || inode === undefined) return;
     try {
       [this.#socket, this.#inode] = [this.#listen(path), inode];
+      this.#socketFault.succeeded();
     } catch (error) {
-      this.#warn(error);
+      this.#socketFault.failed(error);
     }
   }
 
   #listen(path: string): Socket {
     const { networkInner, proxy } = this.#deps;
     const [fd] = openSockets(path, ['udp-server'], { address: networkInner, port: BACKLOG_PORT });
-    const socket = createSocket('udp4').on('error', (error) => this.#warn(error));
+    const socket = createSocket('udp4').on('error', (error) => this.#socketFault.failed(error));
     socket.on('message', (datagram, { address, port }) => {
       const query = address === proxy ? parseMessage(datagram.toString('latin1')) : undefined;
       if (query === undefined || port === 0) return;
@@ -58,19 +63,12 @@ export class BacklogReporter {
   #read({ taskId, value: port }: Message): number {
     const path = `${NETNS_DIR}/${taskNamespace(taskId)}`;
     try {
-      return readBacklog(path, port);
+      const backlog = readBacklog(path, port);
+      this.#readFault.succeeded();
+      return backlog;
     } catch (error) {
-      if (existsSync(path)) this.#warn(error);
+      if (existsSync(path)) this.#readFault.failed(error);
       return 0;
     }
-  }
-
-  #warn(error: unknown): void {
-    const fault = messageOf(error);
-    if (fault !== this.#fault)
-      this.#deps.log.warn('cannot report the backlogs of tasks to the HTTP proxies', {
-        error: fault,
-      });
-    this.#fault = fault;
   }
 }

@@ -286,6 +286,17 @@ test('another route or limit gets a new rule, and a removed queue leaves no limi
   t.is(worker.servers.get('s1')?.limit, NO_LIMIT);
 });
 
+test('a failure that returns after a success is logged again', async (t) => {
+  const { worker, warnings, start, tick } = await loopOf();
+  await start();
+  for (const error of [new Error('no connection'), undefined, new Error('no connection')]) {
+    worker.error = error;
+    await tick();
+    await tick();
+  }
+  t.is(warnings.length, 2);
+});
+
 test('the ticks continue after failures, which are logged once, and end with close()', async (t) => {
   const { clock, worker, rule, loop, warnings, start } = await loopOf();
   worker.error = new Error('no connection');
