@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { replay } from '../../../../manager/autoscaler/replay.ts';
+import { GROWTH } from '../../../../manager/autoscaler/routed/step.ts';
 import { sample } from '../../../support/sample.ts';
 import { type Run, runScenario, summarize } from './closed-loop.ts';
 import { SCENARIOS } from './scenarios.ts';
@@ -199,6 +200,8 @@ test('twenty proxies: the count falls although some requests wait at any count',
   const settled = summarize(result, 600);
   between(t, settled.min, 6, 15);
   between(t, settled.mean, 6, 17);
+  // A failed scale-down causes one step, and no second one.
+  between(t, settled.max, 6, Math.ceil(GROWTH.min * 15));
 });
 
 test('clients that wait for each response do not drive the count up once the target is met', (t) => {
@@ -253,10 +256,11 @@ test('a step that causes errors is undone within seconds, and reported', (t) => 
   t.true(result.records.some(({ message }) => message.includes('made things worse')));
 });
 
-// With about half of the seeds, a chance peak adds tasks for a few minutes, so the highest count is not asserted.
+// With about half of the seeds, a chance peak adds tasks for a few minutes. That is one step, and no second one.
 test('pages that cannot meet the target get the tasks that their rate needs', (t) => {
-  const { mean, servedShare } = summarize(run(t, 'slow pages'), 200);
+  const { min, mean, max, servedShare } = summarize(run(t, 'slow pages'), 200);
   between(t, mean, 4, 8);
+  between(t, max, 4, Math.ceil(GROWTH.min * min));
   t.is(servedShare, 1);
 });
 
