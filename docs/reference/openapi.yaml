@@ -9581,6 +9581,11 @@ components:
           type: array
           items:
             type: string
+        Replaced:
+          type: object
+          additionalProperties:
+            type: string
+          description: The values from the project's files that `Variables` replace. They count as earlier stored values. Ignored for a variable that is already stored.
         Unset:
           description: The names of the variables, files and registries to remove.
           type: array

@@ -33,10 +33,16 @@ export function settledAccounts(
 
 /** Prints the accounts that have got their password, and returns a message for each of the others. */
 export function reportAccounts(accounts: readonly DatabaseAccountJson[]): string[] {
+  for (const account of accounts.filter(({ State }) => State === 'set'))
+    printLine(printable(`Set the password of ${accountText(account)} to its current value`));
+  return accountProblems(accounts);
+}
+
+/** Returns a message for each account that has not got its password. */
+export function accountProblems(accounts: readonly DatabaseAccountJson[]): string[] {
   return accounts.flatMap((account) => {
     const { State, Problem = 'the database is not running' } = account;
     const subject = `the password of ${accountText(account)}`;
-    if (State === 'set') printLine(printable(`Set ${subject} to its current value`));
     if (State === 'failed')
       return printable(
         `cannot set ${subject}: ${Problem}. Set it with the database's client: "shoal env --values" shows the value`,

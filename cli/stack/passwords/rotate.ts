@@ -1,6 +1,7 @@
 // `shoal env rotate` stores a new value, and releases it. The leader changes a database's password as part of that release.
 
 import type { StringMap } from '../../../shared/docker/api/common.ts';
+import { messageOf } from '../../../shared/errors.ts';
 import { valueIn } from '../../../shared/project/compose/interpolate.ts';
 import { readDeployed } from '../../../shared/project/edit/deployed.ts';
 import type { PreparedEdit } from '../../../shared/project/edit/prepare-edit.ts';
@@ -24,7 +25,8 @@ import { OutageError } from '../../follow/io/follow.ts';
 import { printLine, warn } from '../../output/io/output.ts';
 import { confirm } from '../../terminal/io/confirm.ts';
 import { type ApplyOptions, prepareValues, releaseValues } from '../apply-values.ts';
-import { accountText, reportAccounts, settledAccounts } from './accounts.ts';
+import { accountProblems, accountText, reportAccounts, settledAccounts } from './accounts.ts';
+import { hasDatabasePassword } from './findings.ts';
 
 type Rotation = Readonly<{ name: string; earlier: string; value: string }>;
 
@@ -38,37 +40,21 @@ export async function rotateValue(
   if (stored.Obstacle !== undefined) throw new Error(stored.Obstacle);
   if (stored.History === undefined)
     throw new Error('cannot rotate a value until all managers run Shoal 0.8.0: upgrade them');
-  const source = runningSource(await readDeployed(engine, stack));
-  const format = formatsOf(source).get(name) ?? DEFAULT_FORMAT;
-  const subject = { stack, name, value: randomValue(format) };
-  if (Object.hasOwn(stored.Variables, name)) return rotateStored(engine, stored, subject, options);
-  const earlier = valueIn(validVariables(source) ?? {}, name);
+  const deployed = await readDeployed(engine, stack);
+  const source = runningSource(deployed);
+  const value = randomValue(formatsOf(source).get(name) ?? DEFAULT_FORMAT);
+  const wasStored = Object.hasOwn(stored.Variables, name);
+  const earlier = valueIn(wasStored ? stored.Variables : (validVariables(source) ?? {}), name);
   if (earlier === undefined)
     throw new Error(
       printable(
         `stack ${stack} has no variable ${name}: see "shoal env". If only a secret or a service's env file has it, store its current value with "shoal env set ${name}" first`,
       ),
     );
-  // The leader recognizes a database's password, and logs in, only with values that are or were stored.
-  await changeValues(engine, stack, { Variables: { [name]: earlier }, IfAbsent: true });
-  try {
-    await rotateStored(engine, await readValues(engine, stack), subject, options);
-  } catch (error) {
-    const present = await readValues(engine, stack).catch(() => undefined);
-    if (present?.Variables[name] === earlier && !present.Rotated?.includes(name))
-      await changeValues(engine, stack, { Unset: [name] });
-    throw error;
-  }
-}
-
-async function rotateStored(
-  engine: Engine,
-  stored: StoredValues,
-  { stack, name, value }: Readonly<{ stack: string; name: string; value: string }>,
-  options: ApplyOptions,
-): Promise<void> {
-  const rotation = { name, earlier: stored.Variables[name] ?? '', value };
-  const isDatabase = stored.History?.Accounts.some((one) => one.Variables.includes(name));
+  const rotation = { name, earlier, value };
+  const isDatabase =
+    stored.History.Accounts.some((one) => one.Variables.includes(name)) ||
+    (!wasStored && deployed.live.some((spec) => hasDatabasePassword(spec, earlier)));
   if (!isDatabase && !stored.Generated.includes(name) && !options.consent.yes) {
     warn(
       `Shoal has not generated ${name}. If another system has issued it, a random value will not work there`,
@@ -95,7 +81,8 @@ async function rotateStored(
     const taken = names.find((one) => present[one] !== stored.Variables[one]);
     if (taken !== undefined)
       throw new Error(`${taken} has got another value in the meantime, so nothing was changed`);
-    await changeValues(engine, stack, { Variables, Rotated });
+    // The leader recognizes a database's password, and logs in, only with values that are or were stored.
+    await changeValues(engine, stack, { Variables, Rotated, Replaced: { [name]: earlier } });
     isStored = true;
     printLine(printable(`Stored a new value of ${names.join(', ')} in stack ${stack}`));
   };
@@ -118,14 +105,14 @@ async function rotateStored(
   } catch (error) {
     // The leader continues a release that this client no longer follows.
     if (!isStored || options.signal.aborted || error instanceof OutageError) throw error;
-    const accounts = await settledAccounts(engine, stack, () => true, options.signal);
-    if (isDatabase && !accounts.some((one) => one.Variables.includes(name))) {
-      const entries = names.map((one) => [one, stored.Variables[one]]);
-      await changeValues(engine, stack, { Variables: Object.fromEntries(entries) });
-      warn(`the rotation was undone: ${name} has its earlier value`);
-      for (const one of accounts.filter(({ State }) => State === 'pending'))
-        warn(printable(`Shoal keeps trying to give ${accountText(one)} the earlier password`));
-    } else warn(`${name} keeps its new value. To complete the rotation, run "shoal env apply"`);
+    await undoRotation(engine, stack, stored, { name, names }, options.signal).catch(
+      (cause: unknown) =>
+        warn(
+          printable(
+            `cannot undo the rotation: ${messageOf(cause)}. If "shoal env" shows ${name} as pending, "shoal env apply" completes the rotation`,
+          ),
+        ),
+    );
     throw error;
   }
   if (options.detach) return;
@@ -137,6 +124,34 @@ async function rotateStored(
   );
   const problems = reportAccounts(accounts);
   if (problems.length > 0) throw new Error(problems.join('\n'));
+}
+
+/**
+ * Returns the changed variables to their state in `before`, if `name` is the password of a database that the failed release
+ * has left with its earlier password.
+ */
+async function undoRotation(
+  engine: Engine,
+  stack: string,
+  before: StoredValues,
+  { name, names }: Readonly<{ name: string; names: readonly string[] }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const accounts = await settledAccounts(engine, stack, () => true, signal);
+  // An account whose password was in the project's files is listed only since the rotation.
+  const isDatabase = accounts.some((one) => {
+    const listed = before.History?.Accounts.find((old) => accountText(old) === accountText(one));
+    return listed?.Variables.includes(name) ?? true;
+  });
+  if (!isDatabase || accounts.some((one) => one.Variables.includes(name)))
+    return warn(`${name} keeps its new value. To complete the rotation, run "shoal env apply"`);
+  const entries = Object.entries(before.Variables).filter(([one]) => names.includes(one));
+  await changeValues(engine, stack, {
+    Variables: Object.fromEntries(entries),
+    Unset: names.filter((one) => !Object.hasOwn(before.Variables, one)),
+  });
+  warn(`the rotation was undone: ${name} has its earlier value`);
+  for (const problem of accountProblems(accounts)) warn(problem);
 }
 
 /** Returns the other stored variables that the user wants to get the new value too, with that value. */

@@ -125,7 +125,11 @@ export async function updateValues(
   if (sameValue(before, after)) return;
   // The specs of the services still have the removed values, which must stay masked.
   const isUsed = valueNames(after).length + objectsOf(store, 'service', stack).length > 0;
-  const former = isUsed ? formerValues(before, after, clock.now()) : [];
+  const replaced = set.former
+    .filter(({ name }) => Object.hasOwn(set.variables, name))
+    .map(({ name, value }) => [name, value.toString()]);
+  const variables = { ...Object.fromEntries(replaced), ...before.variables };
+  const former = isUsed ? formerValues({ ...before, variables }, after, clock.now()) : [];
   await writer.write(valuesActions(store, stack, { ...after, former }, newId(random)));
 }
 

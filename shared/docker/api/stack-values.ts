@@ -61,6 +61,8 @@ export type StackValuesChangeJson = Readonly<{
   Imported?: readonly string[];
   /** The variables with which the password of a database changes from now on, when a release applies them. */
   Rotated?: readonly string[];
+  /** The values from the project's files that `Variables` replace. They count as earlier stored values. Ignored for a variable that is already stored. */
+  Replaced?: StringMap;
   /** The names of the variables, files and registries to remove. */
   Unset?: readonly string[];
   /** Refuses the request with status 409 if one of `Variables` already has another value. */

@@ -341,3 +341,52 @@ test.serial('a rotation stores a variable of .env, unless it is refused', async 
   t.deepEqual(others, {});
   t.deepEqual(site.environmentOf('draw_web'), { KEY, URL: `redis://:${KEY}@cache`, TITLE: 'Shop' });
 });
+
+test.serial(
+  'a rotation of a variable of .env stores nothing until it stores the new value',
+  async (t) => {
+    const directory = site.clone({
+      'compose.yaml': `name: once
+services:
+  db: {image: "postgres:17", env_file: .env, volumes: [/var/lib/postgresql/data], ${FAST}}`,
+      '.env': 'POSTGRES_PASSWORD=change-me\n',
+    });
+    await site.shoal(directory, DEPLOY);
+    // The client loses its connection after its first write.
+    const { engine } = site;
+    const post = engine.post.bind(engine);
+    let isLost = false;
+    engine.post = async <T>(...args: Parameters<typeof post>) => {
+      if (isLost) throw new Error(args[0].endsWith('/values') ? 'no undo' : 'no release');
+      isLost = args[0].endsWith('/values');
+      return post<T>(...args);
+    };
+    t.teardown(() => Reflect.deleteProperty(engine, 'post'));
+    const output = await env('once', 'rotate POSTGRES_PASSWORD');
+    t.regex(output, /cannot undo the rotation: no undo.*FAILED: no release$/s);
+    const { Variables, Rotated, History } = await readValues(engine, 'once');
+    t.regex(Variables.POSTGRES_PASSWORD ?? '', /^\w{32}$/);
+    t.deepEqual(Rotated, ['POSTGRES_PASSWORD']);
+    // The leader still recognizes the earlier password.
+    t.like(History?.Accounts, [{ Service: 'once_db', Variables: [] }]);
+  },
+);
+
+test.serial('an undone rotation leaves a variable of .env unstored', async (t) => {
+  const directory = site.clone({
+    'compose.yaml': `name: undone\nservices: {db: {image: "postgres:17", env_file: .env, volumes: [/var/lib/postgresql/data], ${FAST}}}`,
+    '.env': 'POSTGRES_PASSWORD=change-me\n',
+  });
+  await site.shoal(directory, DEPLOY);
+  const { engine } = site;
+  const post = engine.post.bind(engine);
+  let isStored = false;
+  engine.post = async <T>(...args: Parameters<typeof post>) => {
+    if (args[0].endsWith('/values')) isStored = true;
+    else if (isStored) throw new Error('no release');
+    return post<T>(...args);
+  };
+  t.teardown(() => Reflect.deleteProperty(engine, 'post'));
+  t.regex(await env('undone', 'rotate POSTGRES_PASSWORD'), /was undone.*FAILED: no release$/s);
+  t.deepEqual((await readValues(engine, 'undone')).Variables, {});
+});

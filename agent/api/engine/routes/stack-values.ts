@@ -15,6 +15,7 @@ import type { EngineDeps } from '../deps.ts';
 
 const changeBody = exact<
   Omit<StackValues, 'outsideData' | 'listed' | 'former' | 'passwords'> & {
+    replaced: Record<string, string>;
     unset: string[];
     ifAbsent: boolean;
   }
@@ -25,6 +26,7 @@ const changeBody = exact<
   generated: ['Generated', texts],
   imported: ['Imported', texts],
   rotated: ['Rotated', texts],
+  replaced: ['Replaced', textMap],
   unset: ['Unset', texts],
   ifAbsent: ['IfAbsent', flag],
 });
@@ -42,8 +44,12 @@ export function stackValueRoutes({ access }: Pick<EngineDeps, 'access'>): Route[
     [
       'POST /stacks/{name}/values',
       async (call) => {
-        const { unset, ifAbsent, ...given } = changeBody.decode(await call.json(), '');
-        const set = StackValues.fromPartial(given);
+        const { unset, ifAbsent, replaced, ...given } = changeBody.decode(await call.json(), '');
+        const former = Object.entries(replaced).map(([name, value]) => ({
+          name,
+          value: Buffer.from(value),
+        }));
+        const set = StackValues.fromPartial({ ...given, former });
         const request = { stack: call.params.name ?? '', set, unset, ifAbsent };
         const control = access.control(call.caller);
         const { revision } = await control.updateStackValues(request, call.signal);

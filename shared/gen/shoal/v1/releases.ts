@@ -428,7 +428,10 @@ export interface GetStackValuesRequest {
 
 export interface UpdateStackValuesRequest {
   stack: string;
-  /** Added to the stored values. `outside_data` and `listed` are ignored. */
+  /**
+   * Added to the stored values. `outside_data` and `listed` are ignored. `former` has the values from the
+   * project's files that its variables replace.
+   */
   set:
     | StackValues
     | undefined;
