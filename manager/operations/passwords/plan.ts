@@ -135,6 +135,18 @@ export function serversOf(view: ReadView, { id }: Service): Task[] {
   );
 }
 
+/** Reports whether a replica that should run is not among `servers`. Such a replica can have its own data. */
+export function lacksReplica(view: ReadView, { id }: Service, servers: readonly Task[]): boolean {
+  const replicaOf = ({ slot, nodeId }: Task) => slot || nodeId;
+  const running = new Set(servers.map(replicaOf));
+  return [...view.tasksOfService(id)].some(
+    (task) =>
+      task.desiredState <= TaskState.RUNNING &&
+      task.preStart === undefined &&
+      !running.has(replicaOf(task)),
+  );
+}
+
 function nextSpec(view: ReadView, release: Release | undefined, name: string) {
   const entry = release?.services.find((one) => one.name === name);
   return entry?.action === 'update' && !entry.applied ? specOf(view, entry.specId) : undefined;

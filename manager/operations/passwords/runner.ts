@@ -25,7 +25,7 @@ import { valuesActions, valuesOf } from '../../model/services/stack-values.ts';
 import { labelFilterKey } from '../../store/indexes.ts';
 import type { ChangeBatch } from '../../store/types.ts';
 import { NOT_READY, passwordCommand } from './commands.ts';
-import { serversOf, type Wanted, wantedPasswords } from './plan.ts';
+import { lacksReplica, serversOf, type Wanted, wantedPasswords } from './plan.ts';
 
 type PasswordDeps = LeaderDeps & Readonly<{ getFromNode: NodeGet }>;
 
@@ -42,6 +42,7 @@ type Attempts = {
   outcome?: Outcome;
 };
 
+const SET: Outcome = { state: 'set', problem: '' };
 const KILLED_BY_SIGNAL = 128;
 const POLL_MS = 250;
 /** The interval of the search for a task, while a database that needs a change is not running. */
@@ -163,25 +164,42 @@ class Passwords implements LoopBody {
     return outcome && outcome.problem !== record.problem ? { ...record, ...outcome } : undefined;
   }
 
-  /** Changes the password in each task, because replicas can have separate data. Never rejects. */
+  /**
+   * Changes the password in each task, because replicas can have separate data. A change that precedes a release stops at
+   * the first problem, because the services still use the earlier password. Any other change repairs each replica that it
+   * can reach. Never rejects.
+   */
   async #change(wanted: Wanted, tasks: readonly Task[]): Promise<Outcome> {
-    const { account, candidates, service } = wanted;
+    const { store, log } = this.#deps;
+    const { account, service, isAhead } = wanted;
+    const problems: Outcome[] = lacksReplica(store, service, tasks)
+      ? [{ state: 'pending', problem: 'a replica of the database is not running' }]
+      : [];
+    for (const task of tasks) {
+      if (isAhead && problems.length > 0) break;
+      const outcome = await this.#changeIn(task, wanted);
+      if (outcome.state !== 'set') problems.push(outcome);
+    }
+    const outcome = problems.find(({ state }) => state === 'pending') ?? problems[0] ?? SET;
+    const { state, problem } = outcome;
     const fields = { service: service.spec?.name, user: account.user };
+    if (state === 'set') log.info('changed the password of a database', fields);
+    if (state === 'failed')
+      log.warn('cannot change the password of a database', { ...fields, problem });
+    return outcome;
+  }
+
+  async #changeIn(task: Task, { account, candidates }: Wanted): Promise<Outcome> {
     try {
-      for (const task of tasks) {
-        const { exitCode, output } = await this.#run(task, passwordCommand(account, candidates));
-        if (exitCode === NOT_READY || exitCode > KILLED_BY_SIGNAL)
-          return { state: 'pending', problem: 'the database does not accept connections' };
-        if (exitCode === 0) continue;
-        // MariaDB repeats a failed statement before its error.
-        const lines = output.trim().split('\n');
-        const last = lines.findLast((line) => /error/i.test(line)) ?? lines.at(-1);
-        const problem = redact(last || `the command exited with ${exitCode}`, candidates);
-        this.#deps.log.warn('cannot change the password of a database', { ...fields, problem });
-        return { state: 'failed', problem };
-      }
-      this.#deps.log.info('changed the password of a database', fields);
-      return { state: 'set', problem: '' };
+      const { exitCode, output } = await this.#run(task, passwordCommand(account, candidates));
+      if (exitCode === 0) return SET;
+      if (exitCode === NOT_READY || exitCode > KILLED_BY_SIGNAL)
+        return { state: 'pending', problem: 'the database does not accept connections' };
+      // MariaDB repeats a failed statement before its error.
+      const lines = output.trim().split('\n');
+      const last = lines.findLast((line) => /error/i.test(line)) ?? lines.at(-1);
+      const problem = redact(last || `the command exited with ${exitCode}`, candidates);
+      return { state: 'failed', problem };
     } catch (error) {
       const state = isShoalError(error, 'unimplemented') ? 'failed' : 'pending';
       return { state, problem: messageOf(error) };

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { databaseAccounts } from '../../../../manager/operations/passwords/plan.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
-import { VolumeReplacement } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { TaskState, VolumeReplacement } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { UpdateStackValuesRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
 import {
   TASK_COMMAND_PATH,
@@ -13,29 +13,46 @@ import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
 import { STACK } from '../../../sim/operations/client.ts';
 import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 
-function stack(password: string, webImage = 'web') {
+function stack(password: string, webImage = 'web', replicas = 1) {
   const update = { parallelism: 1, order: 'stop-first', monitorNs: 1e8 };
-  const mounts = [{ type: 'volume', source: 'shop_data', target: '/data' }];
+  const mounts = [
+    {
+      type: 'volume',
+      source: replicas > 1 ? 'shop_data{{.Task.Slot}}' : 'shop_data',
+      target: '/data',
+    },
+  ];
   const container = { env: [`POSTGRES_PASSWORD=${password}`], mounts };
+  const mode = { $case: 'replicated', value: { replicas } } as const;
   return [
-    spec('db', 'postgres:17', { update, rollback: update, task: { container } }),
+    spec('db', 'postgres:17', { update, rollback: update, mode, task: { container } }),
     spec('web', webImage, { task: { container: { env: [`PGPASSWORD=${password}`] } } }),
   ];
 }
 
-async function start() {
+/** `response` decides about a request after the database has applied it. */
+const database = () => ({
+  password: 'first',
+  requests: 0,
+  exitCode: 0,
+  response: () => Promise.resolve(),
+});
+
+async function start(replicas = 1) {
   const world = await StackFixture.start();
-  /** `response` decides about a request after the database has applied it. */
-  const db = { password: 'first', requests: 0, exitCode: 0, response: () => Promise.resolve() };
+  /** Each replica has its own data. */
+  const [db, second] = [database(), database()];
   const other = world.cluster.backups.ports.getFromNode;
   const getFromNode: NodeGet = async (node, path, signal, method, body) => {
     if (path !== TASK_COMMAND_PATH) return other(node, path, signal, method, body);
     const text = Buffer.concat(await Array.fromAsync(body?.() ?? [])).toString();
-    const [next = '', ...logins] = taskCommandJson.decode(JSON.parse(text), '').input.split('\n');
-    const exitCode = db.exitCode || (logins.includes(db.password) ? 0 : 1);
-    db.requests++;
-    if (exitCode === 0) db.password = next;
-    await db.response();
+    const { input, containerId } = taskCommandJson.decode(JSON.parse(text), '');
+    const [next = '', ...logins] = input.split('\n');
+    const own = world.store.get('task', containerId)?.slot === 2 ? second : db;
+    const exitCode = own.exitCode || (logins.includes(own.password) ? 0 : 1);
+    own.requests++;
+    if (exitCode === 0) own.password = next;
+    await own.response();
     async function* chunks() {
       yield JSON.stringify(
         taskCommandResultJson.encode({ exitCode, output: `ERROR near ${next}` }),
@@ -57,8 +74,8 @@ async function start() {
   const until = (what: string, holds: () => boolean) => world.cluster.until(what, holds, 90_000);
   const state = () => databaseAccounts(world.store, STACK)[0]?.state;
   await set('first');
-  await world.deploy(stack('first'));
-  return { world, db, set, passwords, until, state };
+  await world.deploy(stack('first', 'web', replicas));
+  return { world, db, second, set, passwords, until, state };
 }
 
 test('the database gets a rotated password with the release, and before any service', async (t) => {
@@ -119,6 +136,41 @@ test('a cancellation reverses a change whose result was lost', async (t) => {
   db.response = () => Promise.resolve();
   await until('the reversal', () => state() === 'set');
   t.deepEqual(passwords(), ['first', 'first', 'first']);
+});
+
+for (const [problem, exitCode] of [
+  ['refuses', 1],
+  ['does not respond', 75],
+] as const)
+  for (const failing of [0, 1])
+    test(`all replicas keep the earlier password if replica ${failing + 1} ${problem}`, async (t) => {
+      const { world, db, second, set, passwords, until } = await start(2);
+      await set('second', ['DB']);
+      const [broken, working] = failing === 0 ? [db, second] : [second, db];
+      broken.exitCode = exitCode;
+      await world.submit(stack('second', 'web', 2), { atomic: false });
+      t.is((await world.untilEnded(90_000)).state, 'failed');
+      await until('the reversal', () => working.requests > 0 && working.password === 'first');
+      t.deepEqual([second.password, ...passwords()], ['first', 'first', 'first', 'first']);
+    });
+
+test('a replica that stops during a rotation gets the password once it runs again', async (t) => {
+  const { world, db, second, set, until } = await start(2);
+  await set('second', ['DB']);
+  second.exitCode = 75;
+  await world.submit(stack('second', 'web', 2));
+  await until('the first attempt', () => second.requests > 0);
+  // The replacement of the task needs some seconds to start.
+  const { behaviorOf } = world.cluster;
+  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), pullMs: 10_000 });
+  const task = world.ready('db').find(({ slot }) => slot === 2);
+  if (task)
+    world.cluster.commit('test', [
+      updateAction('task', { ...task, desiredState: TaskState.SHUTDOWN }),
+    ]);
+  second.exitCode = 0;
+  t.is((await world.untilEnded(90_000)).state, 'deployed');
+  t.deepEqual([db.password, second.password], ['second', 'second']);
 });
 
 test('a new leader completes a rotation', async (t) => {
