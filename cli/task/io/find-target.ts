@@ -1,5 +1,7 @@
-import type { NodeJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
+import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { shortName } from '../../project/service-names.ts';
 import { chooseTask, parseTaskReference, type Target } from '../task-reference.ts';
 
 const NOT_FOUND = 404;
@@ -30,23 +32,45 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
     return refusals.length === 0 ? found : query<T>(`${path}?stale=1`, service);
   };
   const reference = parseTaskReference(text);
-  const tasks = await queryCluster<readonly TaskJson[]>('/tasks', reference.service);
-  if (tasks !== undefined && tasks.length > 0) {
+  const { service } = reference;
+  // A name such as `db` is also the beginning of some IDs. The service of that name is meant then.
+  const rejectServiceName = async (id: string): Promise<void> => {
+    if (!id.startsWith(service)) return;
+    const services = (await queryCluster<readonly ServiceJson[]>('/services')) ?? [];
+    const names = services
+      .map(({ Spec }) => Spec)
+      .filter(({ Name, Labels }) =>
+        [Name, shortName(Name, Labels?.[STACK_LABEL] ?? '')].includes(service),
+      )
+      .map(({ Name }) => Name);
+    if (names.includes(service)) throw noTasksError(service);
+    if (names.length > 0)
+      throw new UnknownTargetError(
+        `"${text}" is ambiguous: use the service's full name (${names.join(', ')}), or more characters of the ID ${id}`,
+      );
+  };
+  const tasks = await queryCluster<readonly TaskJson[]>('/tasks', service);
+  if (tasks?.[0] !== undefined) {
+    const { ServiceID } = tasks[0];
+    const named =
+      ServiceID.startsWith(service) && (await queryCluster<ServiceJson>(`/services/${ServiceID}`));
+    if (named && named.Spec.Name !== service) await rejectServiceName(ServiceID);
     return chooseTask(reference, tasks, (await queryCluster<readonly NodeJson[]>('/nodes')) ?? []);
   }
   const path = encodeURIComponent(text);
   const task = await queryCluster<TaskJson>(`/tasks/${path}`);
   const id = task?.Status.ContainerStatus?.ContainerID;
-  if (id) return { id, name: text };
-  const container = await query<{ Id: string }>(`/containers/${path}/json`);
-  if (container !== undefined) return { id: container.Id, name: text };
-  if (
-    tasks?.length === 0 &&
-    (await queryCluster(`/services/${encodeURIComponent(reference.service)}`))
-  )
-    throw new Error(
-      `service ${reference.service} has no tasks: see "shoal service explain ${reference.service}"`,
-    );
+  if (id) {
+    await rejectServiceName(task.ID);
+    return { id, name: text };
+  }
+  const container = await query<{ Id: string; Name: string }>(`/containers/${path}/json`);
+  if (container !== undefined) {
+    if (container.Name !== `/${text}`) await rejectServiceName(container.Id);
+    return { id: container.Id, name: text };
+  }
+  if (tasks?.length === 0 && (await queryCluster(`/services/${encodeURIComponent(service)}`)))
+    throw noTasksError(service);
   const [refusal] = refusals;
   throw (
     refusal ??
@@ -54,4 +78,8 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
       `no such service, task or container "${text}": see "shoal service ls" and "shoal ps"`,
     )
   );
+}
+
+function noTasksError(service: string): Error {
+  return new Error(`service ${service} has no tasks: see "shoal service explain ${service}"`);
 }
