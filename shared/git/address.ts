@@ -24,6 +24,8 @@ export function parseGitAddress(url: string): GitAddress {
     throw invalid('it must not contain a password. Pass a token with --token-file');
   if (TOKEN_AS_USER.test(url))
     throw invalid('it must not contain a token. Pass the token with --token-file');
+  if (/^https:\/\/[^/]*@[^/]*@/.test(url))
+    throw invalid('write the @ in the user name as %40, as in https://ann%40example.com@HOST/PATH');
   if (url.length > MAX_URL_LENGTH) throw invalid(`it is longer than ${MAX_URL_LENGTH} characters`);
   const [, scheme, user = '', host, port] = WITH_SCHEME.exec(url) ?? [];
   if (host !== undefined) {

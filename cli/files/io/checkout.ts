@@ -56,9 +56,18 @@ export function cloneRoot(directory: string): string | undefined {
 
 /** Reports whether Git tracks an existing file. Returns undefined if the file is in no checkout. */
 export function isTracked(path: string): boolean | undefined {
-  // Git tracks a symbolic link by its own name, so only the directory is resolved.
-  const directory = realpathSync(dirname(path));
-  return checkoutOf(directory)?.isCommitted(join(directory, basename(path)));
+  const own = trackedName(path);
+  return checkoutOf(dirname(own))?.isCommitted(own);
+}
+
+/** Returns the existing files that a checkout lacks. That includes the files outside of its root. */
+export function untrackedIn({ isCommitted }: Checkout, paths: readonly string[]): string[] {
+  return paths.filter((path) => !isCommitted(trackedName(path)));
+}
+
+/** Git tracks a symbolic link by its own name, so only the directory is resolved. */
+function trackedName(path: string): string {
+  return join(realpathSync(dirname(path)), basename(path));
 }
 
 function trackedPaths(root: string): Set<string> {

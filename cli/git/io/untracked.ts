@@ -1,11 +1,12 @@
-import { join, relative, resolve } from 'node:path';
+import { basename, join, relative, resolve } from 'node:path';
 import { messageOf } from '../../../shared/errors.ts';
 import { withPending } from '../../../shared/project/values/generation.ts';
 import { storedNameOf, VARIABLES_FILE } from '../../../shared/project/values/names.ts';
 import { printable } from '../../../shared/text/text.ts';
 import type { Engine } from '../../engine/io/engine.ts';
-import { isTracked } from '../../files/io/checkout.ts';
+import { untrackedIn } from '../../files/io/checkout.ts';
 import { warn } from '../../output/io/output.ts';
+import { environmentOfFile } from '../../project/environment.ts';
 import {
   importInputs,
   inputsOf,
@@ -14,6 +15,7 @@ import {
 } from '../../project/io/import-values.ts';
 import { omittedVariables } from '../../project/io/omitted-variables.ts';
 import { projectWithValues } from '../../project/io/project-values.ts';
+import type { ProjectFiles } from '../../project/io/read-project.ts';
 import { projectNames } from '../../project/io/selected-project.ts';
 import type { ProjectFlags } from '../../project/project-flags.ts';
 import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
@@ -27,7 +29,14 @@ export async function offerImport(
   stack: string,
   flags: ProjectFlags,
 ): Promise<string[]> {
-  if (flags.environment !== undefined) await offerCopy(engine, stack, flags);
+  if (flags.environment !== undefined) {
+    // `untrackedInputs` reports the error.
+    const project = await localProject(engine, stack, flags).catch(() => undefined);
+    if (project !== undefined) {
+      requireTrackedEnvironment(project, flags.environment);
+      await offerCopy(engine, stack, project, flags.environment);
+    }
+  }
   const found = await untrackedInputs(engine, stack, flags).catch((error: unknown) => {
     warn(`cannot check which files of this project the repository lacks: ${messageOf(error)}`);
     return undefined;
@@ -50,22 +59,36 @@ export async function offerImport(
   return (flags['env-file'] ?? []).filter((file) => untracked.includes(resolve(file)));
 }
 
+/** Throws if Git lacks the Compose file of an environment, which would then get production's host names and ports. */
+function requireTrackedEnvironment({ checkout, inputs }: ProjectFiles, environment: string): void {
+  const own = inputs.roots.filter((path) => environmentOfFile(basename(path)) === environment);
+  const [path] = checkout ? untrackedIn(checkout, own) : [];
+  if (path !== undefined)
+    throw new Error(
+      printable(
+        `Git does not track ${relative(resolve(), path)}, so the cluster would deploy environment ${environment} without it. Commit the file, and push it to the environment's branch`,
+      ),
+    );
+}
+
 /** Offers to start an environment that has no env file with the variables of `.env`. Its stored values stay. */
-async function offerCopy(engine: Engine, stack: string, flags: ProjectFlags): Promise<void> {
+async function offerCopy(
+  engine: Engine,
+  stack: string,
+  project: ProjectFiles,
+  environment: string,
+): Promise<void> {
   // `untrackedInputs` reports the error.
-  const copy = await omittedCopy(engine, stack, flags).catch(() => undefined);
+  const copy = await omittedCopy(project, environment).catch(() => undefined);
   if (copy === undefined) return;
   const { stored, Variables } = copy;
-  const question = `Environment ${flags.environment} does not read .env, and lacks ${Object.keys(Variables).join(', ')}. Store a copy of these variables in stack ${stack}, including any credentials of production?`;
+  const question = `Environment ${environment} does not read .env, and lacks ${Object.keys(Variables).join(', ')}. Store a copy of these variables in stack ${stack}, including any credentials of production?`;
   if (await confirmOnTerminal(printable(question)))
     await storeValues(engine, stack, stored, { Variables, Imported: [VARIABLES_FILE] });
 }
 
-async function omittedCopy(engine: Engine, stack: string, flags: ProjectFlags) {
-  const project = await localProject(engine, stack, flags);
-  if (project === undefined) return undefined;
-  const { directory, stored, generation } = project;
-  const names = omittedVariables(directory, flags.environment, withPending(stored, generation));
+async function omittedCopy({ directory, stored, generation }: ProjectFiles, environment: string) {
+  const names = omittedVariables(directory, environment, withPending(stored, generation));
   if (names.length === 0) return undefined;
   const given = { ...stored.Variables, ...generation.pending };
   const all = await variablesToImport(join(directory, VARIABLES_FILE), given);
@@ -89,5 +112,6 @@ async function untrackedInputs(engine: Engine, stack: string, flags: ProjectFlag
   const project = await localProject(engine, stack, flags);
   if (project === undefined) return undefined;
   // Outside a clone and without Git, the content of the repository is unknown.
-  return { project, untracked: inputsOf(project).filter((path) => isTracked(path) === false) };
+  const { checkout } = project;
+  return { project, untracked: checkout ? untrackedIn(checkout, inputsOf(project)) : [] };
 }

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { isTracked } from '../../../cli/files/io/checkout.ts';
+import { checkoutOf, isTracked, untrackedIn } from '../../../cli/files/io/checkout.ts';
 
 /** Creates a clone that tracks `app/.env` and `docs/.env`. */
 function cloneIn(t: ExecutionContext) {
@@ -27,6 +27,18 @@ test('isTracked() distinguishes tracked files, untracked files and files outside
   const paths = [join(root, 'app/.env'), join(root, '.env'), join(parent, '.env')];
   for (const path of paths) writeFileSync(path, '');
   t.deepEqual(paths.map(isTracked), [true, false, undefined]);
+});
+
+test('untrackedIn() lists the tracked files only once', (t) => {
+  const { parent, root } = cloneIn(t);
+  const [tracked, untracked] = [join(root, 'app/.env'), [join(root, '.env'), join(parent, '.env')]];
+  for (const path of untracked) writeFileSync(path, '');
+  const checkout = checkoutOf(root);
+  if (checkout === undefined) return t.fail();
+  t.deepEqual(untrackedIn(checkout, [tracked]), []);
+  // Another call of Git would fail now.
+  rmSync(join(root, '.git'), { recursive: true });
+  t.deepEqual(untrackedIn(checkout, [tracked, ...untracked]), untracked);
 });
 
 test("isTracked() runs no program that the clone's configuration names", (t) => {

@@ -32,6 +32,7 @@ for (const [settings, message] of [
   [{ url: '-option@example.com:shop' }, /expected git@HOST/],
   [{ url: 'https://example.com:0/shop' }, /port/],
   [{ url: 'https://a%zz@example.com/shop' }, /expected git@HOST/],
+  [{ url: 'https://ann@example.com@example.com/shop' }, /as %40/],
   [{ url: 'https://ana:hunter22@example.com/shop' }, /^(?!.*hunter22).*--token-file/],
   [{ url: `https://ghp_${'a'.repeat(36)}@example.com/shop` }, /^(?!.*ghp_).*--token-file/],
   [{ url: `https://${'f'.repeat(40)}@example.com/shop` }, /must not contain a token/],
