@@ -1,7 +1,7 @@
 // Rotates the passwords of real PostgreSQL and MariaDB, kills the client during a rotation, and restores an older backup.
 
 import { execFile, spawn } from 'node:child_process';
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -185,3 +185,28 @@ test.serial(
     t.deepEqual(await working(), before);
   },
 );
+
+test.serial('a password that only .env has is rotated in the database', async (t) => {
+  await mkdir(join(directory, 'blog'));
+  await writeFile(join(directory, 'blog/.env'), 'POSTGRES_USER=app\nPOSTGRES_PASSWORD=change-me\n');
+  await writeFile(
+    join(directory, 'blog/compose.yaml'),
+    `services:
+  pg:
+    image: postgres:15
+    env_file: .env
+    volumes: [pg:/var/lib/postgresql/data]
+    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 1s, start_period: 5m}
+    deploy: {update_config: {monitor: 1s}}
+volumes: {pg: {}}
+`,
+  );
+  const output = await ok('cd blog; shoal deploy; shoal env rotate POSTGRES_PASSWORD');
+  t.regex(output, /Set the password of user app in blog_pg/);
+  const logIn = (password: string) =>
+    ok(
+      `cd blog; shoal exec -T pg sh -c 'PGPASSWORD=${password} psql -h $(hostname -i | cut -d" " -f1) -U app -Atc "select 1"'`,
+    );
+  t.is(await logIn('$POSTGRES_PASSWORD'), '1');
+  await t.throwsAsync(logIn('change-me'), { message: /authentication failed/ });
+});
