@@ -1,4 +1,4 @@
-import type { ServiceSpecJson } from '../../../shared/docker/api/swarm.ts';
+import type { ServiceSpecJson } from '../../../shared/docker/api/service-spec.ts';
 import { databaseOfView } from '../../../shared/project/plan/database-kinds.ts';
 import type { Finding } from '../../../shared/project/plan/findings.ts';
 import { viewOfJson } from '../../../shared/project/plan/json-view.ts';

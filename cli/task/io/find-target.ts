@@ -51,7 +51,7 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
   };
   const tasks = await queryCluster<readonly TaskJson[]>('/tasks', service);
   if (tasks?.[0] !== undefined) {
-    const { ServiceID } = tasks[0];
+    const { ServiceID = '' } = tasks[0];
     const named =
       ServiceID.startsWith(service) && (await queryCluster<ServiceJson>(`/services/${ServiceID}`));
     if (named && named.Spec.Name !== service) await rejectServiceName(ServiceID);
