@@ -1,7 +1,6 @@
 import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
-import { shortName } from '../../project/service-names.ts';
 import { chooseTask, parseTaskReference, type Target } from '../task-reference.ts';
 
 const NOT_FOUND = 404;
@@ -40,7 +39,7 @@ export async function findTarget(engine: Engine, text: string): Promise<Target> 
     const names = services
       .map(({ Spec }) => Spec)
       .filter(({ Name, Labels }) =>
-        [Name, shortName(Name, Labels?.[STACK_LABEL] ?? '')].includes(service),
+        [service, `${Labels?.[STACK_LABEL] ?? ''}_${service}`].includes(Name),
       )
       .map(({ Name }) => Name);
     if (names.includes(service)) throw noTasksError(service);
