@@ -46,8 +46,9 @@ test.after.always(async () => {
 /** Returns the failures of the visitors who use the route and the published port during `action`. */
 async function failuresDuring(t: ExecutionContext, action: () => Promise<unknown>) {
   const sites = [site(), new Site(cluster.host(3).address, 'port', PATIENCE_MS)];
-  const { served, failures, uploads, longestMs } = await visitDuring(sites, action);
+  const { served, failures, uploads, longestMs, gapMs } = await visitDuring(sites, action);
   t.log(`${served} visits served, ${failures.length} failed, the longest took ${longestMs} ms`);
+  t.log(`no visit was served for ${gapMs} ms`);
   t.true(served > 0);
   await until('the site to have all uploads', async () => {
     const missing = await site().missing(uploads);

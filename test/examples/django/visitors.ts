@@ -13,6 +13,8 @@ export type Visits = Readonly<{
   /** The uploads that the site has acknowledged. */
   uploads: readonly Upload[];
   longestMs: number;
+  /** The longest time in which no visit was served. A waiting visit can take longer, until its next TCP retransmission. */
+  gapMs: number;
 }>;
 
 /**
@@ -23,13 +25,17 @@ export async function visitDuring(
   sites: readonly Site[],
   action: () => Promise<unknown>,
 ): Promise<Visits> {
-  const visits = { served: 0, failures: [] as string[], uploads: [] as Upload[], longestMs: 0 };
+  const times = { longestMs: 0, gapMs: 0 };
+  const visits = { served: 0, failures: [] as string[], uploads: [] as Upload[], ...times };
+  let servedAtMs = performance.now();
   const started: Promise<void>[] = [];
   const visit = async (request: () => Promise<unknown>): Promise<void> => {
     const startMs = performance.now();
     try {
       await request();
       visits.served += 1;
+      visits.gapMs = Math.max(visits.gapMs, Math.round(performance.now() - servedAtMs));
+      servedAtMs = performance.now();
     } catch (error) {
       const afterMs = Math.round(performance.now() - startMs);
       visits.failures.push(`${new Date().toISOString()} after ${afterMs} ms: ${messageOf(error)}`);
