@@ -94,8 +94,11 @@ function evaluate(state: Trying, now: Measurement, isFinal: boolean, s: Situatio
   return undone(hasGained ? { ...state, bottleneck: undefined } : state, result, s);
 }
 
-function undone({ trial, ...state }: Trying, result: Useless, { nowMs }: Situation): State {
-  return { ...state, trial: undefined, bottleneck: bottleneckAfter(state, trial, result, nowMs) };
+function undone({ trial, ...state }: Trying, result: Useless, s: Situation): State {
+  const found = bottleneckAfter(state, trial, result, s.nowMs);
+  // The long window includes the start of the added tasks. In a collapse, they answer their first requests.
+  const bottleneck = s.windows.long.answered === 0 ? { ...found, neverAnswers: true } : found;
+  return { ...state, trial: undefined, bottleneck };
 }
 
 /** The capacity is the rate per task at which the target was last missed, unless the tasks have served far more since. */

@@ -1,5 +1,5 @@
 // Decides whether the traffic in a window misses the target.
-import type { OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
+import type { Bottleneck, OperatingPoint } from '../../../shared/gen/shoal/v1/autoscale.ts';
 import type { RouteWindow, Situation } from './windows.ts';
 import { countIn, ENOUGH, FEW, MARGIN, noiseOf, RARE, UTILIZATION, WINDOW_MS } from './windows.ts';
 
@@ -45,9 +45,13 @@ export function isConclusive(window: RouteWindow, { missed }: OperatingPoint): b
   return (isLarge || window.lengthMs >= WINDOW_MS.long) && window.missed <= (missed || 1) / MARGIN;
 }
 
-/** Reports whether one client's abandoned requests are the only misses: the others get quick responses, or even a queue serves nobody. */
-export function isOnlyFlood(long: RouteWindow, s: Pick<Situation, 'slowMs' | 'missBudget'>) {
-  const isAlone = isUnanswered(long) && long.lost - long.abandoned > NOBODY;
+/** Reports whether one client's abandoned requests are the only misses: the others get quick responses, or even new tasks have answered nothing. */
+export function isOnlyFlood(
+  long: RouteWindow,
+  bottleneck: Bottleneck | undefined,
+  s: Pick<Situation, 'slowMs' | 'missBudget'>,
+): boolean {
+  const isAlone = isUnanswered(long) && bottleneck?.neverAnswers === true;
   const areOthersQuick = long.timed > 0 && long.medianMs <= s.slowMs;
   return long.rejected <= s.missBudget && (areOthersQuick || isAlone);
 }

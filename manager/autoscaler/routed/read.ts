@@ -41,7 +41,7 @@ export function readRouted(
   const goal = { isLatency, target, slowMs, missBudget: 1 - rule.percentile };
   const { fast, short, stable, long } = windows;
   const isQuiet = Math.max(stable.timed, countIn(stable.arrivals, stable)) < ENOUGH;
-  const isFlood = isOneClient === true && isOnlyFlood(long, goal);
+  const isFlood = isOneClient === true && isOnlyFlood(long, known?.bottleneck, goal);
   const traffic = { windows, current: isQuiet ? long : stable, isFlood };
   const s = { ...fleet, ...goal, ...traffic, rules, warmupMs: nsToMs(rules.warmupNs) };
   const load = { demand: stable.rate / target, burst: fast.rate / target };

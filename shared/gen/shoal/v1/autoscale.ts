@@ -543,7 +543,11 @@ export interface Bottleneck {
   /** See ScalingTrial.peak_rate. */
   peakRate: number;
   /** True if the added tasks made things worse for visitors. */
-  isHarmful?: boolean | undefined;
+  isHarmful?:
+    | boolean
+    | undefined;
+  /** True if no request got a response, although the added tasks began without any work. */
+  neverAnswers?: boolean | undefined;
 }
 
 export interface Recommendation {
@@ -4950,6 +4954,7 @@ function createBaseBottleneck(): Bottleneck {
     probes: 0,
     peakRate: 0,
     isHarmful: undefined,
+    neverAnswers: undefined,
   };
 }
 
@@ -4978,6 +4983,9 @@ export const Bottleneck: MessageFns<Bottleneck> = {
     }
     if (message.isHarmful !== undefined) {
       writer.uint32(64).bool(message.isHarmful);
+    }
+    if (message.neverAnswers !== undefined) {
+      writer.uint32(72).bool(message.neverAnswers);
     }
     return writer;
   },
@@ -5059,6 +5067,14 @@ export const Bottleneck: MessageFns<Bottleneck> = {
             message.isHarmful = reader.bool();
             continue;
           }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.neverAnswers = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5088,6 +5104,7 @@ export const Bottleneck: MessageFns<Bottleneck> = {
     message.probes = object.probes ?? 0;
     message.peakRate = object.peakRate ?? 0;
     message.isHarmful = object.isHarmful ?? undefined;
+    message.neverAnswers = object.neverAnswers ?? undefined;
     return message;
   },
 };

@@ -40,6 +40,8 @@ export type Conditions = Readonly<{
   isInMaintenance?: boolean;
   /** Maximum number of requests in progress. Further clients give up. */
   clients?: number;
+  /** Whether all visitors have the same address, as behind a load balancer that is not trusted. */
+  hasOneAddress?: boolean;
   /** A visitor leaves after this long. The replica does not notice, and still processes the request. */
   patienceMs?: number;
   /** How often a visitor repeats a request that was abandoned or rejected. */

@@ -34,6 +34,7 @@ const REGRESSIONS = [
   [291304, 'the capacity of cold tasks that reject requests is not stored'],
   [291800, 'a step that chance made look helpful against long polls does not last'],
   [20854, 'a client that abandons its requests does not hold a service at its maximum'],
+  [10231, 'a client that abandons its requests keeps no tasks for an idle site'],
   [20008, 'a bottleneck is not questioned by a step that cannot add a task'],
   [21145, 'long polls alone do not multiply the count'],
   [311177, 'long polls do not raise the count of a quiet site'],
@@ -78,7 +79,7 @@ for (const seed of sample(HARD_SEEDS, 1)) {
 const KNOWN_LIMITS = [
   [359028, 'a saturated host', ['nobody']],
   [410238, 'a saturated database', ['nobody', 'surplus']],
-  [10231, 'an idle site with one client that abandons all requests', ['surplus']],
+  [711858, 'an idle site with one client that leaves just before the target time', ['surplus']],
 ] as const;
 
 for (const [seed, title, rules] of sample(KNOWN_LIMITS, 1)) {

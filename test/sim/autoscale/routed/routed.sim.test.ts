@@ -72,6 +72,17 @@ test('a dependency that hangs is reported, and does not remove the replicas that
   between(t, summarize(result, 100, 500).bottleneckShare, 0.7, 1);
 });
 
+test('visitors who share an address keep their tasks in a collapse', (t) => {
+  const result = run(t, 'collapse behind a load balancer');
+  const counts = result.seconds.slice(60, 660).map(({ replicas }) => replicas);
+  const unserved = counts.filter((_, at) => result.seconds[60 + at]?.served === 0);
+  t.true(unserved.length > 120);
+  t.deepEqual(
+    unserved,
+    unserved.toSorted((a, b) => a - b),
+  );
+});
+
 // 200 requests per second saturate 4 replicas. The hang lasts from second 150 to 450.
 for (const name of sample(
   Object.keys(SCENARIOS).filter((one) => one.startsWith('hang, ')),

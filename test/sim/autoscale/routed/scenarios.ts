@@ -75,6 +75,10 @@ export const SCENARIOS = {
   'burst, patience 5 s': burst(5, 50, { patienceMs: 5_000 }),
   'burst, large': burst(5, 120, { patienceMs: 5_000 }),
   'burst, rejections': burst(5, 50, { patienceMs: 5_000, queueLimit: 0 }),
+  'collapse behind a load balancer': {
+    ...burst(0, 100, { patienceMs: 2_000, hasOneAddress: true }),
+    lacksQueue: true,
+  },
   'burst beyond the maximum': burst(5, 300, { patienceMs: 2_000 }),
   'burst, saturated host': burst(5, 60, { patienceMs: 5_000, hostCores: 4 }),
   'burst beside long polls': burst(5, 50, {

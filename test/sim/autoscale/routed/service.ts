@@ -175,7 +175,7 @@ export class QueueingService {
     }
     const request: Request = {
       kind,
-      client: client.client ?? -1,
+      client: client.client ?? (this.#conditions.hasOneAddress ? 0 : -1),
       patienceMs,
       waitMs: client.waitMs ?? 0,
       retries: client.retries ?? 0,
