@@ -159,11 +159,7 @@ test.serial('a hung build times out, and a force push with the fix deploys', asy
     'web/Dockerfile': dockerfile('echo no such package >&2; exit 3'),
   });
   t.regex(await expect(1, 'sync'), /^cannot build web: /m);
-  const hung = await repository.push('Hang', { 'web/Dockerfile': dockerfile('sleep 100000') });
-  // A new setting repeats the newest known commit. On a busy machine, the timeout would then replace the log of `broken`.
-  await until('the cluster to find the commit', async () =>
-    (await site.source('shop')).Commit?.Hash.startsWith(hung),
-  );
+  await repository.push('Hang', { 'web/Dockerfile': dockerfile('sleep 100000') });
   t.regex(await expect(1, 'follow', '--timeout', '3s'), /took more than 3s/);
   await repository.git('reset', '--hard', 'HEAD~3');
   await repository.push('Fix the build', { 'web/version': '3\n' });

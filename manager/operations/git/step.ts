@@ -180,6 +180,8 @@ function isDue(commit: GitCommit, facts: Facts, isSynced: boolean): boolean {
 function started(source: GitSource, facts: Facts): GitSource {
   const { commit } = source;
   if (commit?.state !== 'queued' || commit.hash !== source.head || facts.isBusy) return source;
+  // The poll that a user has requested can find a newer commit.
+  if (source.syncsRequested > source.syncsDone) return source;
   const fresh = { ...commit, valuesRevision: facts.valuesRevision, log: [] };
   const obstacle = facts.obstacle();
   if (obstacle !== undefined)

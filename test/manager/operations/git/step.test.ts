@@ -52,6 +52,13 @@ const CASES: readonly (readonly [string, Source, Partial<Facts>, string])[] = [
     {},
     'b queued, runs a',
   ],
+  ['waits for a requested poll', { ...at('queued'), syncsRequested: 1 }, {}, 'b queued, runs a'],
+  [
+    'starts the commit that a requested poll has found',
+    { ...at('queued'), syncsRequested: 1 },
+    found('c', 1),
+    'c deploying new, runs a',
+  ],
   ['fails a commit with an obstacle', at('queued'), { obstacle: () => 'x' }, 'b failed, runs a'],
   [
     'lets an attempt finish before a newer commit',
