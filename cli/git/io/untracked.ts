@@ -1,4 +1,5 @@
 import { basename, join, relative, resolve } from 'node:path';
+import type { StringMap } from '../../../shared/docker/api/common.ts';
 import { messageOf } from '../../../shared/errors.ts';
 import { withPending } from '../../../shared/project/values/generation.ts';
 import { storedNameOf, VARIABLES_FILE } from '../../../shared/project/values/names.ts';
@@ -20,6 +21,9 @@ import { projectNames } from '../../project/io/selected-project.ts';
 import type { ProjectFlags } from '../../project/project-flags.ts';
 import { confirmOnTerminal } from '../../terminal/io/confirm.ts';
 
+/** The variables of `.env` that an environment lacks, and the values that its stack has stored. */
+type Copy = Readonly<{ stored: ProjectFiles['stored']; Variables: StringMap }>;
+
 /**
  * Offers to store the inputs of the project in the working directory that Git does not track. Returns the values of
  * `--env-file` that name such a file, which a checkout will lack.
@@ -29,20 +33,17 @@ export async function offerImport(
   stack: string,
   flags: ProjectFlags,
 ): Promise<string[]> {
-  if (flags.environment !== undefined) {
-    // `untrackedInputs` reports the error.
-    const project = await localProject(engine, stack, flags).catch(() => undefined);
-    if (project !== undefined) {
-      requireTrackedEnvironment(project, flags.environment);
-      await offerCopy(engine, stack, project, flags.environment);
-    }
-  }
-  const found = await untrackedInputs(engine, stack, flags).catch((error: unknown) => {
-    warn(`cannot check which files of this project the repository lacks: ${messageOf(error)}`);
-    return undefined;
-  });
-  if (found === undefined) return [];
-  const { project, untracked } = found;
+  const { environment } = flags;
+  const load = () => checked(() => localProject(engine, stack, flags));
+  const first = await load();
+  if (first && environment !== undefined) requireTrackedEnvironment(first, environment);
+  const isCopied = first && environment && (await offerCopy(engine, stack, first, environment));
+  const project = isCopied ? await load() : first;
+  if (project === undefined) return [];
+  // Outside a clone and without Git, the content of the repository is unknown.
+  const { checkout } = project;
+  const untracked =
+    (checkout && (await checked(() => untrackedIn(checkout, inputsOf(project))))) ?? [];
   const { Files, Imported } = project.stored;
   const missing = untracked.filter((path) => {
     const name = storedNameOf(project.directory, path);
@@ -71,23 +72,26 @@ function requireTrackedEnvironment({ checkout, inputs }: ProjectFiles, environme
     );
 }
 
-/** Offers to start an environment that has no env file with the variables of `.env`. Its stored values stay. */
+/** Offers to start an environment that has no env file with the variables of `.env`. Reports whether they were stored. */
 async function offerCopy(
   engine: Engine,
   stack: string,
   project: ProjectFiles,
   environment: string,
-): Promise<void> {
-  // `untrackedInputs` reports the error.
-  const copy = await omittedCopy(project, environment).catch(() => undefined);
-  if (copy === undefined) return;
+): Promise<boolean> {
+  const copy = await checked(() => omittedCopy(project, environment));
+  if (copy === undefined) return false;
   const { stored, Variables } = copy;
   const question = `Environment ${environment} does not read .env, and lacks ${Object.keys(Variables).join(', ')}. Store a copy of these variables in stack ${stack}, including any credentials of production?`;
-  if (await confirmOnTerminal(printable(question)))
-    await storeValues(engine, stack, stored, { Variables, Imported: [VARIABLES_FILE] });
+  if (!(await confirmOnTerminal(printable(question)))) return false;
+  await storeValues(engine, stack, stored, { Variables, Imported: [VARIABLES_FILE] });
+  return true;
 }
 
-async function omittedCopy({ directory, stored, generation }: ProjectFiles, environment: string) {
+async function omittedCopy(
+  { directory, stored, generation }: ProjectFiles,
+  environment: string,
+): Promise<Copy | undefined> {
   const names = omittedVariables(directory, environment, withPending(stored, generation));
   if (names.length === 0) return undefined;
   const given = { ...stored.Variables, ...generation.pending };
@@ -108,10 +112,12 @@ async function localProject(engine: Engine, stack: string, flags: ProjectFlags) 
   return (await projectWithValues(engine, { flags: { ...flags, stack }, rest: [] })).source;
 }
 
-async function untrackedInputs(engine: Engine, stack: string, flags: ProjectFlags) {
-  const project = await localProject(engine, stack, flags);
-  if (project === undefined) return undefined;
-  // Outside a clone and without Git, the content of the repository is unknown.
-  const { checkout } = project;
-  return { project, untracked: checkout ? untrackedIn(checkout, inputsOf(project)) : [] };
+/** Turns an error into a warning, because the cluster deploys the branch and not this directory. */
+async function checked<T>(read: () => T | Promise<T>): Promise<T | undefined> {
+  try {
+    return await read();
+  } catch (error) {
+    warn(`cannot check which files of this project the repository lacks: ${messageOf(error)}`);
+    return undefined;
+  }
 }
