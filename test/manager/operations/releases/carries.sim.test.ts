@@ -1,160 +1,27 @@
-// Tests `--keep-data`. Every running task writes after each commit, and must find the previous write of its slot.
+// Tests `--keep-data`.
 
-import { Readable } from 'node:stream';
-import anyTest, { type TestFn } from 'ava';
+import anyTest from 'ava';
 import { identityOf } from '../../../../manager/model/volumes/locations/identity.ts';
-import { authorOf } from '../../../../manager/operations/releases/changes.ts';
 import { isNeededCopy } from '../../../../manager/safety/needed-copies.ts';
-import { updateAction } from '../../../../manager/store/tables.ts';
-import { type Caller, SOCKET_CALLER } from '../../../../shared/access/caller.ts';
-import { sleep } from '../../../../shared/clock.ts';
-import { CarryPhase, type Task, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { CarryPhase, TaskState } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { ChangeOneOffTaskRequest } from '../../../../shared/gen/shoal/v1/one_off.ts';
-import {
-  CheckDeploymentRequest,
-  CreateReleaseRequest,
-} from '../../../../shared/gen/shoal/v1/releases.ts';
-import { PLACE_VOLUME_LABEL, STACK_LABEL } from '../../../../shared/labels/names.ts';
-import { framedArchive } from '../../../../shared/volumes/backup-stream.ts';
-import { CARRY_PATHS, nodeCarryJson } from '../../../../shared/volumes/copy-protocol.ts';
-import type { NodeGet } from '../../../../shared/volumes/node-report.ts';
+import { CheckDeploymentRequest } from '../../../../shared/gen/shoal/v1/releases.ts';
+import { PLACE_VOLUME_LABEL } from '../../../../shared/labels/names.ts';
+import { CARRY_PATHS } from '../../../../shared/volumes/copy-protocol.ts';
 import { STACK } from '../../../sim/operations/client.ts';
-import { StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
+import { type StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
+import {
+  carryTests,
+  KEEP,
+  refusalsOf,
+  SLOT,
+  sourcesOf,
+  untilPhase,
+  untilReady,
+  writer,
+} from './carry-fixture.ts';
 
-const PASS_MS = 300;
-const KEEP = { keepData: true, allowDestructive: false };
-const SLOT = '{{.Task.Slot}}';
-
-/** A model of the nodes' files and carry routes. */
-class Files {
-  /** The last write in each volume or path, by `NODE SOURCE`. */
-  readonly writes = new Map<string, number>();
-  readonly lost: string[] = [];
-  /** The node's error for each route. */
-  readonly errors = new Map<string, string>();
-  readonly #acknowledged = new Map<number, number>();
-  readonly #placed = new Set<string>();
-  readonly #world: StackFixture;
-  #count = 0;
-
-  constructor(world: StackFixture) {
-    this.#world = world;
-    const { cluster } = world;
-    const { getFromNode: other } = cluster.backups.ports;
-    const getFromNode: NodeGet = (node, target, ...rest) =>
-      target.startsWith('/volume-carry/')
-        ? this.#serve(node, target, ...rest)
-        : other(node, target, ...rest);
-    Object.assign(cluster.backups.ports, { getFromNode });
-    cluster.changeLeader();
-    cluster.observers.push({ starting: (_, task) => this.#write(task) });
-    world.store.onCommit(() => {
-      for (const task of cluster.hosts.flatMap(({ tasks }) => tasks.running)) this.#write(task);
-    });
-  }
-
-  /** Gives up the acknowledged writes, as an operator does who chooses an earlier copy. */
-  returnTo(nodeId: string, source: string): void {
-    this.#acknowledged.set(1, this.writes.get(`${nodeId} ${source}`) ?? 0);
-  }
-
-  #write({ spec: task, slot, nodeId, serviceName }: Task): void {
-    for (const { source } of task?.container?.mounts ?? []) {
-      const key = `${nodeId} ${source.replace(SLOT, `${slot}`)}`;
-      const problem = `${serviceName}.${slot} lacks writes in ${key}`;
-      const isComplete = this.writes.get(key) === this.#acknowledged.get(slot);
-      if (!isComplete && !this.lost.includes(problem)) this.lost.push(problem);
-      this.writes.set(key, ++this.#count);
-      this.#acknowledged.set(slot, this.#count);
-    }
-  }
-
-  readonly #serve: NodeGet = async ({ nodeId }, target, signal) => {
-    const { cluster } = this.#world;
-    const { pathname, searchParams } = new URL(target, 'http://node');
-    const { id, from, to, setsAside } = nodeCarryJson.decode(
-      JSON.parse(searchParams.get('carry') ?? ''),
-      '',
-    );
-    const isOccupied = this.writes.has(`${nodeId} ${to}`);
-    cluster.reach(nodeId);
-    if (pathname === CARRY_PATHS.occupied)
-      return { status: 200, chunks: Readable.from([Buffer.from(`${isOccupied}`)]) };
-    // The copy has the content from the start of the pass.
-    const copied = this.writes.get(`${nodeId} ${from}`) ?? 0;
-    await sleep(cluster.clock, PASS_MS, signal);
-    const isNew = !this.#placed.has(id);
-    const error =
-      this.errors.get(pathname) ?? (isNew && isOccupied && !setsAside ? 'has other data' : '');
-    if (pathname === CARRY_PATHS.finish && isNew && error === '') {
-      this.#placed.add(id);
-      this.writes.set(`${nodeId} ${to}`, copied);
-    }
-    async function* messages() {
-      yield Buffer.from(error);
-    }
-    return { status: 200, chunks: framedArchive(messages()) };
-  };
-}
-
-const test = anyTest as TestFn<{ world: StackFixture; files: Files }>;
-
-test.beforeEach(async (t) => {
-  const world = await StackFixture.start();
-  const { behaviorOf } = world.cluster;
-  world.cluster.behaviorOf = (task) => ({ ...behaviorOf(task), stopMs: 500 });
-  for (const name of [
-    'old',
-    'new',
-    'other',
-    'shop_old',
-    'shop_new',
-    ...[1, 2, 3].flatMap((slot) => [`old-${slot}`, `new-${slot}`]),
-  ])
-    world.cluster.ledger.untracked.add(name);
-  t.context = { world, files: new Files(world) };
-});
-test.afterEach.always((t) => {
-  t.deepEqual([...t.context.files.lost, ...t.context.world.cluster.violations], []);
-});
-
-/** Returns a service that updates start-first, so that only the carry keeps its old task from running on. */
-function writer(
-  key: string,
-  source: string,
-  more: Parameters<typeof spec>[2] = {},
-  image = 'db:1',
-) {
-  const mount = source.startsWith('/')
-    ? { type: 'bind', source, target: '/data' }
-    : { type: 'volume', source, target: '/data', volume: { labels: { [STACK_LABEL]: STACK } } };
-  return spec(key, image, {
-    ...more,
-    labels: { [PLACE_VOLUME_LABEL]: 'follow', ...more.labels },
-    task: { ...more.task, container: { mounts: [mount] } },
-  });
-}
-const sourcesOf = (world: StackFixture, key = 'db') =>
-  world.ready(key).map((task) => task.spec?.container?.mounts[0]?.source);
-const untilPhase = (world: StackFixture, phase: CarryPhase) =>
-  world.cluster.until(
-    'the phase',
-    () => world.history()[0]?.carries[0]?.phase === phase,
-    20_000,
-    1,
-  );
-const untilReady = (world: StackFixture, key = 'db') =>
-  world.cluster.until(key, () => world.ready(key).length > 0);
-
-async function refusalsOf(world: StackFixture, next: ReturnType<typeof writer>, caller?: Caller) {
-  const action = world.store.byName('service', next.name) ? 'update' : 'create';
-  const deployment = {
-    changes: [{ action, name: next.name, spec: next }],
-    watched: [next.name],
-  };
-  const request = CheckDeploymentRequest.fromPartial({ stack: STACK, deployment, ...KEEP });
-  return (await world.api(caller).check(request)).refusals.join('\n');
-}
+const test = carryTests(anyTest);
 
 test('the copies of several replicas get records, so that a single replica can use one later', async (t) => {
   const { world, files } = t.context;
@@ -793,133 +660,4 @@ test('a carry never stops a one-off task', async (t) => {
   await change('remove');
   await world.cluster.run(2_000);
   t.like(await world.deploy([writer('db', 'new')], KEEP), { state: 'deployed' });
-});
-
-const operator = (...prefixes: string[]): Caller => ({
-  ...SOCKET_CALLER,
-  ...{ name: 'ann', role: 'operator', way: 'token', mayUseHosts: false },
-  scope: prefixes.length > 0 ? [{ prefixes, labels: [] }] : [],
-});
-const TEAM = operator('shop_');
-const NEEDS_HOSTS = /cannot be copied: .* the "hosts" permission/;
-const FOREIGN = /cannot be copied: .* not allowed to use volume "old"/;
-
-for (const [title, from, to, caller, message] of [
-  ['from a host path', '/srv/old', 'shop_new', TEAM, NEEDS_HOSTS],
-  ['from a host path, without a scope', '/srv/old', 'new', operator(), NEEDS_HOSTS],
-  [
-    'to a template that expands to a host path',
-    'old',
-    '{{.Service.Labels.path}}',
-    operator(),
-    NEEDS_HOSTS,
-  ],
-  ['from a volume of another team', 'old', 'shop_new', TEAM, FOREIGN],
-  [
-    'from a volume of another team, with the hosts permission',
-    'old',
-    'shop_new',
-    { ...TEAM, mayUseHosts: true },
-    FOREIGN,
-  ],
-] as const) {
-  test(`an operator cannot copy data ${title}`, async (t) => {
-    const { world } = t.context;
-    await world.deploy([writer('db', from)]);
-    const next = writer('db', to, { labels: { path: '/srv/new' } });
-    t.regex(await refusalsOf(world, next, caller), message);
-    for (const allowDestructive of [false, true])
-      await t.throwsAsync(world.submit([next], { keepData: true, allowDestructive, caller }), {
-        code: 'permission-denied',
-        message,
-      });
-    t.deepEqual([world.history().length, sourcesOf(world)], [1, [from]]);
-  });
-}
-
-test('an operator learns nothing about the state of a volume that is outside the scope', async (t) => {
-  const { world } = t.context;
-  await world.deploy([writer('db', 'old')]);
-  const refusals = () => refusalsOf(world, writer('db', 'shop_new'), TEAM);
-  const before = await refusals();
-  t.regex(before, FOREIGN);
-  await world.cluster.cutOff(world.ready('db')[0]?.nodeId ?? '');
-  await world.cluster.run(3_000);
-  t.regex(await refusalsOf(world, writer('db', 'shop_new')), /has it, and is down/);
-  t.is(await refusals(), before);
-});
-
-test('an operator learns nothing about a target that is outside the scope', async (t) => {
-  const { world, files } = t.context;
-  await world.deploy([writer('db', 'shop_old')]);
-  const refusals = () => refusalsOf(world, writer('db', 'other'), TEAM);
-  const before = await refusals();
-  files.writes.set(`${world.ready('db')[0]?.nodeId} other`, 1);
-  t.regex(await refusalsOf(world, writer('db', 'other')), /already has other data/);
-  t.is(await refusals(), before);
-});
-
-test('an operator copies between the volumes of the scope, also in an undo and a rollback', async (t) => {
-  const { world } = t.context;
-  const options = { ...KEEP, caller: TEAM };
-  await world.deploy([writer('db', 'shop_old')]);
-  await world.deploy([writer('db', 'shop_new', {}, 'bad:1')], { ...options, atomic: true });
-  t.deepEqual([world.summary().at(-1), world.history()[0]?.carries.length], ['3 undo deployed', 1]);
-  t.like(await world.deploy([writer('db', 'shop_new')], options), { state: 'deployed' });
-  await world.client.rollBack({ to: 1, ...options });
-  t.deepEqual([(await world.untilEnded()).state, sourcesOf(world)], ['deployed', ['shop_old']]);
-});
-
-test('a rollback and its preview refuse the copy of a host path', async (t) => {
-  const { world } = t.context;
-  await world.deploy([writer('db', 'shop_old')]);
-  await world.deploy([writer('db', '/srv/new')], KEEP);
-  const plan = { $case: 'rollback', value: { to: 1, dryRun: true } } as const;
-  const request = CreateReleaseRequest.fromPartial({ stack: STACK, plan, ...KEEP });
-  for (const caller of [TEAM, { ...TEAM, role: 'viewer' } as const]) {
-    const { refusals, facts } = await world.cluster.finish(world.api(caller).create(request));
-    t.regex(refusals.join(), NEEDS_HOSTS);
-    t.true(facts?.deniedSources.includes('/srv/new'));
-  }
-  await t.throwsAsync(world.client.rollBack({ to: 1, ...KEEP, caller: TEAM }), {
-    message: NEEDS_HOSTS,
-  });
-});
-
-test('the undo of an operator copies nothing to a host path', async (t) => {
-  const { world, files } = t.context;
-  await world.deploy([writer('db', '/srv/old')]);
-  await world.deploy([writer('db', 'shop_new', {}, 'bad:1')], KEEP);
-  const next = writer('db', 'shop_new', { labels: { again: '' } }, 'bad:1');
-  await world.deploy([next], { atomic: true, caller: TEAM });
-  const [undo] = world.history();
-  t.deepEqual([undo?.kind, undo?.carries], ['undo', []]);
-  t.regex(undo?.warnings.join() ?? '', NEEDS_HOSTS);
-  // The warning reports that the later writes stay in the volume.
-  await world.cluster.run(2_000);
-  // The deployment has given up the writes in the first volume.
-  files.lost.length = 0;
-});
-
-test('an anonymous source is authorized as the volume that its last task has', async (t) => {
-  const { world } = t.context;
-  await world.deploy([writer('db', 'old')]);
-  await world.client.update('shop_db', () => writer('db', '', {}, 'slow'));
-  await t.throwsAsync(world.submit([writer('db', 'shop_new')], { ...KEEP, caller: TEAM }), {
-    message: FOREIGN,
-  });
-});
-
-test('a stored carry that its author is not allowed to make fails before its final pass', async (t) => {
-  const { world, files } = t.context;
-  await world.deploy([writer('db', '/srv/old')]);
-  await world.submit([writer('db', 'shop_new')], KEEP);
-  const [release] = world.history();
-  if (release === undefined) return t.fail();
-  const unauthorized = updateAction('release', { ...release, author: authorOf(TEAM) });
-  await world.cluster.finish(world.cluster.requireLeader().writer.write([unauthorized]));
-  const { state, message } = await world.untilEnded();
-  await untilReady(world);
-  t.deepEqual([state, sourcesOf(world), files.writes.size], ['failed', ['/srv/old'], 1]);
-  t.regex(message, /the "hosts" permission/);
 });
