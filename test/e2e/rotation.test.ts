@@ -202,7 +202,7 @@ volumes: {pg: {}}
 `,
   );
   const output = await ok('cd blog; shoal deploy; shoal env rotate POSTGRES_PASSWORD');
-  t.regex(output, /Set the password of user app in blog_pg/);
+  t.regex(output, /Changed the password of user app in blog_pg/);
   const logIn = (password: string) =>
     ok(
       `cd blog; shoal exec -T pg sh -c 'PGPASSWORD=${password} psql -h $(hostname -i | cut -d" " -f1) -U app -Atc "select 1"'`,

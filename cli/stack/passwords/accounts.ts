@@ -34,7 +34,7 @@ export function settledAccounts(
 /** Prints the accounts that have got their password, and returns a message for each of the others. */
 export function reportAccounts(accounts: readonly DatabaseAccountJson[]): string[] {
   for (const account of accounts.filter(({ State }) => State === 'set'))
-    printLine(printable(`Set the password of ${accountText(account)} to its current value`));
+    printLine(printable(`Changed the password of ${accountText(account)} to the stored value`));
   return accountProblems(accounts);
 }
 
