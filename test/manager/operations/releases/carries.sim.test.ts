@@ -12,6 +12,7 @@ import { STACK } from '../../../sim/operations/client.ts';
 import { type StackFixture, spec } from '../../../sim/operations/scripts/stack.ts';
 import {
   carryTests,
+  type Files,
   KEEP,
   refusalsOf,
   SLOT,

@@ -18,7 +18,7 @@ export const KEEP = { keepData: true, allowDestructive: false };
 export const SLOT = '{{.Task.Slot}}';
 
 /** A model of the nodes' files and carry routes. */
-class Files {
+export class Files {
   /** The last write in each volume or path, by `NODE SOURCE`. */
   readonly writes = new Map<string, number>();
   readonly lost: string[] = [];
