@@ -9,6 +9,7 @@
 /* Running containers and the kernel refer to these names, so a name must stay after it has been released. */
 static const struct { const char *name; program_main *run; } programs[] = {
   /* build.sh reads the names that start with "shoal-" from this table, and installs them. */
+  {"shoal-address", address_main},
   {"shoal-datagram", datagram_main},
   {"shoal-drbd", drbd_main},
   {"shoal-files", file_tool_main},

@@ -91,6 +91,7 @@ const WITHOUT_DEADLINE = [
   'agent/host/process/io/supervisor.ts',
   'agent/image/io/decompress.ts',
   'agent/network/dns/io/socket-keeper.ts',
+  'agent/network/floating/io/holder.ts',
   'agent/network/kernel/io/{rule-watch,shells}.ts',
   'agent/network/paths/io/responder.ts',
   'agent/network/proxy/io/launcher.ts',

@@ -34,6 +34,8 @@ export type AgentFlags = Readonly<{
   hostProgram: string;
   /** Program that the leader runs to change the TXT records of DNS-01 challenges. Empty if there is none. */
   acmeDnsProgram: string;
+  /** Program that the leader runs to route a floating address to a node. Empty if there is none. */
+  addressProgram: string;
   /** The LVM volume group or the directory that stores copies of replicated volumes. At most one is not empty. */
   replication: StoreSettings;
   /** The watchdog device that resets this host if it cannot fence a CSI volume. Empty if there is none. */
@@ -193,6 +195,7 @@ function validateFlags(
     metricsAddress: metricsAddress(text('metrics-addr', settings.metricsAddress ?? '')),
     hostProgram: path('host-program', ''),
     acmeDnsProgram: path('acme-dns-program', ''),
+    addressProgram: path('address-program', ''),
     replication: replicationOf(
       text('replication-volume-group', ''),
       path('replication-directory', ''),

@@ -46,6 +46,7 @@ export function hostPaths(
 
     // The run directory survives a restart of shoald, but not a reboot.
     runDir: flags.runDir,
+    addressRun: run('addresses'),
     buildRun: run('build'),
     containerdPidFile: run('containerd.pid'),
     containerdRun: run('containerd'),
@@ -78,6 +79,7 @@ export function hostPaths(
     keptSocket: run('docker.sock'),
 
     // Paths of the helper binaries.
+    addressProgram: join(libDir, 'shoal-address'),
     datagramProgram: join(libDir, 'shoal-datagram'),
     drbdHelper: join(libDir, 'shoal-drbd'),
     fileTool: join(libDir, 'shoal-files'),

@@ -1,3 +1,4 @@
+import { address } from './address.ts';
 import type { Command, Group } from '../command-line/command.ts';
 import { alert } from './alert.ts';
 import { attach } from './attach.ts';
@@ -66,6 +67,7 @@ export const COMMANDS: readonly (Command | Group)[] = [
   route,
   cert,
   dns,
+  address,
   volume,
   top,
   dashboard,

@@ -26,6 +26,7 @@ export const LOADERS: Readonly<Record<string, () => Promise<Entry>>> = {
   route: async () => (await import('./route.ts')).route,
   cert: async () => (await import('./cert.ts')).cert,
   dns: async () => (await import('./dns.ts')).dns,
+  address: async () => (await import('./address.ts')).address,
   volume: async () => (await import('./volume.ts')).volume,
   top: async () => (await import('./top.ts')).top,
   dashboard: async () => (await import('./dashboard.ts')).dashboard,

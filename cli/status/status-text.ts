@@ -1,3 +1,4 @@
+import { floatingAddressText } from '../../shared/dashboard/floating-address-text.ts';
 import { type ProblemGroup, problemGroups } from '../../shared/dashboard/problem-groups.ts';
 import { causeText, objectText, operationText } from '../../shared/dashboard/problem-text.ts';
 import { serverLossLines } from '../../shared/dashboard/server-loss-text.ts';
@@ -74,6 +75,7 @@ export function statusText(status: Status | ProjectView, nowMs: number, showsAll
         ),
       ),
     ),
+    asLines(status.FloatingAddresses?.map((one) => printable(floatingAddressText(one))) ?? []),
     section(exposedFirst(status), limits, 'stack', (shown) =>
       shown
         // Adjacent stacks with the same next step, such as the replacement of a lost server, share its line.

@@ -1,5 +1,6 @@
 // Builds the result of `shoal status`. The health comes only from the managers' list of problems.
 
+import type { FloatingAddressJson } from '../../shared/docker/api/floating-addresses.ts';
 import { nodeState } from '../../shared/dashboard/node-state.ts';
 import { compareNames } from '../../shared/dashboard/tasks.ts';
 import type { GitSourceJson } from '../../shared/docker/api/git.ts';
@@ -31,6 +32,7 @@ export type StatusFacts = Readonly<{
   serverLoss?: readonly ServerLossJson[] | undefined;
   imbalances?: readonly ImbalanceJson[] | undefined;
   git?: readonly GitSourceJson[] | undefined;
+  floating?: readonly FloatingAddressJson[] | undefined;
   /** The newest release of the project's stack. */
   release?: ReleaseJson | undefined;
 }>;
@@ -71,6 +73,8 @@ export type Status = Readonly<{
   }>;
   /** The followed branches. Absent if there are none, or if they are unknown. */
   Git?: readonly GitSourceJson[];
+  /** Absent if there are none, or if they are unknown. */
+  FloatingAddresses?: readonly FloatingAddressJson[];
   ServerLoss: readonly ServerLossJson[] | null;
   Imbalances: readonly ImbalanceJson[] | null;
   Operations: readonly OperationJson[] | null;
@@ -178,6 +182,7 @@ export function statusOf(facts: StatusFacts, project?: string): Status {
       },
     }),
     ...(facts.git?.[0] && { Git: facts.git }),
+    ...(facts.floating?.[0] && { FloatingAddresses: facts.floating }),
     ServerLoss: facts.serverLoss ?? null,
     Imbalances: facts.imbalances ?? null,
     Operations: operations ?? null,

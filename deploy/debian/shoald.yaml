@@ -8,6 +8,7 @@
 # dashboard-addr: 0.0.0.0:2378     # managers only: serves the dashboard over HTTPS
 # metrics-addr: 127.0.0.1:9323     # for Prometheus
 # acme-dns-program: /etc/shoal/dns   # managers only: changes TXT records for DNS-01 challenges
+# address-program: /etc/shoal/address   # managers only: routes a floating address to a node
 # host-program: /etc/shoal/hosts   # managers only: provisions hosts for node autoscaling
 # replication-volume-group: shoal   # the LVM volume group for replicated volumes
 # replication-directory: /srv/replicated   # or a directory for them, on a host with one disk

@@ -1,5 +1,7 @@
 // The rules about the cluster as a whole, and about its sinks.
 
+import type { AddressStatus } from '../../shared/gen/shoal/v1/address.ts';
+import { SUSPENDED_ADDRESS_TEXT } from '../../shared/model/network/floating-address.ts';
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
 import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
@@ -45,6 +47,7 @@ export function evaluateCluster(facts: Facts, id: string): Evaluation | undefine
     'quorum-at-risk': quorumFinding(facts, id),
     'proxy-missing': causeIf(lacksProxy && 'no node runs an HTTP proxy, so no route is served'),
     'dns-failing': dnsFailing(view, cluster),
+    'address-failing': addressFailing(cluster),
     'upgrade-stopped': planStopped(cluster, 'upgrade'),
     'reboot-stopped': planStopped(cluster, 'reboot'),
     'maintenance-stalled': causeIf(
@@ -91,6 +94,23 @@ function dnsFailing(view: ReadView, { spec, dns }: Cluster): Finding {
       hosts.some((host) => dns.names.some((one) => one.host === host)),
   );
   return cause ? { cause, ...(isHarmful && { severity: 'critical' }) } : {};
+}
+
+function addressFailing({ spec, floating }: Cluster): Finding {
+  const addresses = (!spec?.drill && spec?.floating?.addresses) || [];
+  const failing = floating.filter(({ problem }) => problem !== '');
+  const isWorking = ({ address, isActive }: AddressStatus) =>
+    isActive && addresses.some((one) => one.address === address && one.provider !== '');
+  const worst = failing.find((one) => !isWorking(one)) ?? failing[0];
+  if (worst !== undefined)
+    return { cause: `${worst.address}: ${worst.problem}`, ...(isWorking(worst) && { severity: 'warning' }) };
+  const { address } = addresses.find(({ suspended }) => suspended) ?? {};
+  if (address === undefined) return {};
+  return {
+    cause: `${address} is suspended, because ${SUSPENDED_ADDRESS_TEXT}`,
+    severity: 'warning',
+    remedy: `once the original cluster is off, run "shoal address add ${address}"`,
+  };
 }
 
 export function evaluateSink({ view }: Facts, id: string): Evaluation | undefined {

@@ -41,6 +41,7 @@ const TEXTS = {
   'route-auth': ({ service, peer }: With<'service' | 'peer'>) => `the routes of ${service} depend on ${peer}, which is outside of the stack`,
   'dns-unmanaged': ({ host }: With<'host'>) => `Shoal does not keep the records of ${host}, so its visitors can still reach a lost server (see "shoal dns ls")`,
   'dns-quorum': ({ node }: With<'node'>) => `without ${node}, the managers have no quorum to remove its address from DNS`,
+  'address-failing': ({ address }: With<'address'>) => `the floating address ${address} may not move to another server (see "shoal address ls")`,
 } as const satisfies Record<DoubtCode, (fields: never) => string>;
 
 type FieldsOf<Code extends DoubtCode> = (typeof TEXTS)[Code] extends (

@@ -44,7 +44,7 @@ import { freshContents } from './server-contents.ts';
 import type { ServerData } from './server-data.ts';
 import { type Doubt, doubt } from './server-doubts.ts';
 import { type Peers, peerFinder, unitOf } from './server-peers.ts';
-import { examine, type Facts, factsOf, type Tie } from './server-ties.ts';
+import { examine, type Facts, factsOf, hasVisitors, type Tie } from './server-ties.ts';
 
 /** `mirror` is the scheduler's account. Without it, whether tasks fit on the other nodes is unknown. */
 export type LossSource = Readonly<{
@@ -270,6 +270,9 @@ function lossOf(
     ...([facts.proxies.length, facts.dns?.nodes.length].includes(1)
       ? store.byKey('service', 'route', PUBLIC_ROUTE)
       : []),
+    ...(facts.floating.some(({ holderId }) => holderId === nodeId)
+      ? [...store.all('service')].filter(hasVisitors)
+      : []),
   ];
   const services = [...new Set(related)].flatMap((one) => [one, ...otherMembersOf(store, one)]);
   const found = examine(facts, [...new Set(services)].filter(includes));
@@ -485,6 +488,8 @@ function adviceFor(
     proxy:
       'run the proxy on more nodes, by changing its constraints with "shoal route proxy update"',
     address: 'see in "shoal dns ls" why the records have the address of only one server',
+    'floating-address':
+      'add a node that can hold the floating address: it needs the same network or provider, and a working proxy',
     members: `run the replicas of ${service} on separate nodes`,
     placement: `let another active node meet the constraints of ${service}`,
   };
@@ -510,7 +515,7 @@ function generalAdvice(
   const unobserved = doubts.find(({ code }) => code === 'peers-unobserved');
   if (unobserved)
     return `run "shoal service restart ${unobserved.service}", so that its lookups are seen`;
-  return facts.dns === undefined && services.some(({ spec }) => routesOfSpec(spec).some(isPublic))
-    ? 'unless a load balancer checks the servers, run "shoal dns enable" to keep visitors away from a lost one'
+  return facts.floating.length === 0 && services.some(({ spec }) => routesOfSpec(spec).some(isPublic))
+    ? 'visitors of a lost server can wait for minutes: unless a load balancer checks the servers, add a floating address with "shoal address add"'
     : '';
 }

@@ -1,5 +1,6 @@
 // The rules for the loss of a server: what ties a service to one node, and what is not known to be safe.
 
+import { addressStatusOf, betterThan, RANK, standingsOf } from '../model/routes/floating-addresses.ts';
 import type { LossCause } from '../../shared/docker/api/server-loss.ts';
 import {
   type Node,
@@ -23,7 +24,7 @@ import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { NodeFinder } from '../model/nodes/node-finder.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { ownEndpoints } from '../model/nodes/own-endpoints.ts';
-import { activeDns, servingNodes } from '../model/routes/dns.ts';
+import { activeDns, addressesOfNode, recordAddresses, servingNodes } from '../model/routes/dns.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { availabilityGroupOf, budgetKeyOf } from '../model/services/availability-group.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
@@ -86,6 +87,8 @@ export function factsOf(
   const alive = voters.filter((node) => !isDown(node) && !silent.includes(node.id));
   const searchedIds = nodes.length > MAX_SEARCHED_NODES ? [] : nodes.map(({ id }) => id);
   const hasDns = activeDns(view) !== undefined;
+  const published = hasDns ? servingNodes(view) : [];
+  const records = recordAddresses(view, published);
   return {
     view,
     fits,
@@ -101,10 +104,15 @@ export function factsOf(
     /** The nodes in the DNS records, and the state of each name. Undefined unless Shoal keeps records. */
     dns: hasDns
       ? {
-          nodes: servingNodes(view),
+          nodes: published.filter((node) => addressesOfNode(node).some((one) => records.includes(one))),
           names: new Map(view.cluster()?.dns?.names.map((name) => [name.host, name])),
         }
       : undefined,
+    /** Each floating address, with the nodes on which it would serve visitors. */
+    floating: (view.cluster()?.spec?.floating?.addresses ?? []).map(({ address }) => ({
+      ...addressStatusOf(view.cluster(), address),
+      nodes: betterThan(RANK.faulty, standingsOf(view, address)),
+    })),
   };
 }
 
@@ -116,6 +124,7 @@ export function examine(facts: Facts, services: readonly Service[]) {
     ...groups.flatMap((group) => ofGroup(facts, group)),
     ...members.flatMap((member) => ofService(facts, member)),
     ...services.flatMap((service) => ofRoutes(facts, service)),
+    ...services.flatMap((service) => ofFloatingAddresses(facts, service)),
   ];
   return {
     members,
@@ -288,4 +297,20 @@ function ofRoutes({ view, proxies, dns, needed }: Facts, service: Service): (Tie
     ...stuck.map(({ id }) => doubt('dns-quorum', { nodeId: id, node: hostnameOf(view, id) })),
     ...doubts,
   ];
+}
+
+/** Reports whether a service has a route or a port that every node serves. */
+export function hasVisitors({ spec }: Service): boolean {
+  const isShared = spec?.endpoint?.ports.some(({ publishMode }) => publishMode !== 'host');
+  return isShared || routesOfSpec(spec).some(isPublic);
+}
+
+function ofFloatingAddresses({ floating }: Facts, service: Service): (Tie | Doubt)[] {
+  const name = nameOf(service);
+  return floating.flatMap(({ address, holderId, isActive, problem, nodes }): Tie | Doubt | [] => {
+    if (!hasVisitors(service)) return [];
+    if (!isActive || problem !== '') return doubt('address-failing', { service: name, address });
+    const canMove = nodes.some(({ id }) => id !== holderId);
+    return canMove ? [] : { nodeId: holderId, service: name, cause: 'floating-address' };
+  });
 }

@@ -1,6 +1,7 @@
 // The table of everything that delays the reboot, upgrade or removal of a node. docs/reference/blockers.md is generated
 // from it.
 
+import { addressWait } from '../model/routes/floating-addresses.ts';
 import {
   type Node,
   NodeState,
@@ -245,6 +246,16 @@ export const BLOCKERS: readonly Blocker[] = [
     until: 'begin',
     reason: ({ view, node }) =>
       isDrained(node) && node.status?.state === NodeState.READY ? dnsWait(view, node) : undefined,
+  },
+  {
+    name: 'Floating address',
+    condition:
+      'The node is drained and up, and a [floating address](../guides/floating-address.md) is moving away from it. A reboot and an upgrade also wait for that move.',
+    remedy: 'Wait for 30 s, or see in `shoal address ls` why the address cannot move.',
+    delays: ['removal'],
+    isTemporary: true,
+    until: 'begin',
+    reason: ({ view, node }) => (isDrained(node) ? addressWait(view, node) : undefined),
   },
   {
     name: 'Quorum',

@@ -543,6 +543,14 @@ const TABLE = {
     delayMs: 20 * SECOND,
     remedy: 'run "shoal dns ls"',
   },
+  'address-failing': {
+    subject: 'cluster',
+    severity: 'critical',
+    condition:
+      'A [floating address](../guides/floating-address.md) may not lead to a working node. Either no node can hold it, another machine answers for it, or its provider has not moved it. The problem is a warning if the provider fails while the address is on a node that is up, or if the address is suspended because the cluster was restored from a backup.',
+    delayMs: 15 * SECOND,
+    remedy: 'run "shoal address ls"',
+  },
   'backup-failed': {
     subject: 'cluster',
     severity: 'critical',

@@ -26,6 +26,8 @@ export type ManagerStart = Readonly<{
   hostProgram?: string;
   /** The absolute path of the operator's program that creates and removes the TXT records of DNS-01 challenges. */
   acmeDnsProgram?: string;
+  /** The absolute path of the operator's program that routes a floating address to a node. */
+  addressProgram?: string;
   /** The host's outbound proxies, for requests to an ACME server. */
   proxies?: Readonly<{ http: string; https: string; except: string }>;
   /** The host's thresholds of disk pressure, which the backups must not cross. */

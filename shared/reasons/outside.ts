@@ -77,6 +77,7 @@ const ERRORS = {
   'acme-http-challenge': /http-01/,
   'acme-identifier': /Identifier/,
   'acme-rate-limit': /rate ?limit/i,
+  'digitalocean-busy': /pending event/,
 };
 
 export type OutsideError = keyof typeof ERRORS;

@@ -124,6 +124,13 @@ const TABLE = {
     detect: {},
     requiredInLog: false,
   },
+  'floating-addresses': {
+    title: 'a floating address',
+    usage: '`shoal address add`. Only the nodes that support the feature can hold an address.',
+    since: '0.8.0',
+    detect: { cluster: ({ floating }) => Boolean(floating?.addresses.length) },
+    requiredInLog: true,
+  },
   'format-2': {
     title: 'data format 2',
     usage: 'Automatic. The migration to format 3 includes this format.',

@@ -1,3 +1,4 @@
+import { FloatingAddresses } from './floating-addresses.ts';
 import { h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
@@ -31,6 +32,7 @@ export function Overview({ shared, scaled, events, isOutdated }: Props) {
     h(Tiles, { cluster }),
     h(Problems, { shared, isOutdated }),
     h(Operations, { operations: cluster.operations, isOutdated }),
+    h(FloatingAddresses, null),
     h(
       'div',
       { class: scaled.length > 0 ? 'columns tall' : 'columns' },

@@ -1,3 +1,4 @@
+import type { AddressFollower } from '../../network/floating/follower.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
@@ -89,6 +90,7 @@ export type ClusterMemberDeps = Readonly<{
     'receive' | 'seen' | 'disconnected' | 'run' | 'releaseAll'
   >;
   maintenance: Pick<MaintenanceFollower, 'update' | 'close'>;
+  addresses: Pick<AddressFollower, 'update' | 'setCurrent' | 'seen' | 'remove' | 'close'>;
   clusterVolumeNames: Member['clusterVolumeNames'];
   servicesOfVolume: Member['servicesOfVolume'];
   publishLogs(change: LogSubscriptionChange): void;
@@ -193,6 +195,7 @@ export class ClusterMember implements Member {
   static handler(member: () => ClusterMember): SessionHandler {
     return {
       assignments: (change) => {
+        member().#deps.addresses.setCurrent(true);
         const { tasks, guests, volumes } = member().#deps;
         volumes.assignments(change);
         tasks.assignments(change);
@@ -203,11 +206,13 @@ export class ClusterMember implements Member {
       seen: (atMs) => {
         member().#deps.tasks.seen(atMs);
         member().#deps.serviceImages.seen(atMs);
+        member().#deps.addresses.seen(atMs);
       },
       logs: (change) => member().#deps.publishLogs(change),
       images: (message) => member().#deps.serviceImages.receive(message),
       connected: (isConnected) => {
         member().#hasSession = isConnected;
+        member().#deps.addresses.setCurrent(false);
         member().observer.setConnected(isConnected);
         member().#deps.tasks.setConnected(isConnected);
         member().#deps.dataPlane.mesh?.setConnected(isConnected);
@@ -443,6 +448,7 @@ export class ClusterMember implements Member {
     await this.#deps.images.close();
     await session.close();
     this.#deps.maintenance.close();
+    await this.#deps.addresses.remove();
     await this.#deps.proxy.remove();
     await removeTasksAndVolumes(tasks, this.#deps.volumes, this.#deps.clock);
     await this.#deps.serviceImages.releaseAll();
@@ -464,6 +470,7 @@ export class ClusterMember implements Member {
     await session.close();
     await this.#deps.tasks.close();
     this.#deps.maintenance.close();
+    await this.#deps.addresses.close();
     await this.#deps.proxy.close();
     await this.#deps.volumes.close();
     this.#deps.guests.leave(false);
@@ -577,6 +584,7 @@ export class ClusterMember implements Member {
     certificates.update(update);
     this.#reboot.update(update.node);
     this.#deps.maintenance.update(update);
+    this.#deps.addresses.update(update);
     tasks.setDataPathPort(update.dataPathPort);
     if (update.drill) tasks.blockEgress();
     const { imagePolicy, hostUsers, unreachableNodeIds } = update;

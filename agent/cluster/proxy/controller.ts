@@ -127,6 +127,11 @@ export class ProxyController implements AppliedRevisions {
     this.#reconcileSoon();
   }
 
+  /** Asks the clients to reconnect, without failing a request. */
+  closeConnections(): void {
+    this.#instance.closeConnections();
+  }
+
   /** Stops the proxy and frees its ports. */
   async remove(): Promise<void> {
     await this.close();

@@ -131,6 +131,10 @@ export class ProxyInstance {
     }
   }
 
+  closeConnections(): void {
+    this.#proxy?.closeConnections();
+  }
+
   /** Stops the proxy, and removes its files and its network attachment. */
   async remove(): Promise<void> {
     await this.release();

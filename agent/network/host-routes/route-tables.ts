@@ -39,11 +39,16 @@ export function parseRoutes(ipv4: string, ipv6: string): string[] {
     }),
   ];
   const routes = found
-    .filter(({ link }) => !OWN_LINKS.some((own) => link.startsWith(own)) && !isOwnBridge(link))
+    .filter(({ link }) => !isOwnLink(link))
     .filter(({ prefix }) => prefix >= MIN_PREFIX)
     .map(formatCidr)
     .filter((route) => !/^(169\.254\.0\.0\/16|fe80:|ff[\da-f]{2}:)/.test(route));
   return [...new Set(routes)].slice(0, MAX_ROUTES);
+}
+
+/** Reports whether Shoal has created a link. */
+export function isOwnLink(link: string): boolean {
+  return OWN_LINKS.some((own) => link.startsWith(own)) || isOwnBridge(link);
 }
 
 function littleEndian(hex: string): bigint {

@@ -1,3 +1,5 @@
+import type { OperationJson } from '../../../shared/docker/api/operations.ts';
+import { readFloatingAddresses } from '../../engine/io/floating-addresses.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { isEnded } from '../../../shared/model/replica/task.ts';
 import type { Engine } from '../../engine/io/engine.ts';
@@ -18,16 +20,26 @@ type Remaining = Readonly<{ tasks: number; reasons: readonly string[] }>;
 
 const isLive = ({ Status }: TaskJson) => !isEnded(Status.State);
 
-/** Waits until no task is left on a node, and shows the progress. */
-export function waitForDrain(
+/** Waits until neither a task nor a floating address is left on a node, and shows the progress. */
+export async function waitForDrain(
   engine: Engine,
   nodeId: string,
   withinMs: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  return untilNone({ ...drainOf(nodeId), signal }, withinMs + STOP_TIMEOUT_MS, async () => {
+  await untilNone({ ...drainOf(nodeId), signal }, withinMs + STOP_TIMEOUT_MS, async () => {
     const tasks = await engine.get<TaskJson[]>('/tasks', { node: [nodeId] });
     return withMoveProblems(engine, tasks.filter(isLive));
+  });
+  if ((await readFloatingAddresses(engine)).length === 0) return;
+  const endMs = performance.now() + STOP_TIMEOUT_MS;
+  await follow({ ...drainOf(nodeId), signal }, async (show) => {
+    const all = await engine.get<OperationJson[]>('/cluster/operations');
+    const drain = all.find(({ Kind, Object: node }) => Kind === 'drain' && node?.ID === nodeId);
+    if (drain === undefined) return true;
+    show(drain.Progress);
+    if (performance.now() <= endMs) return undefined;
+    throw new Error(`the drain has not finished: ${drain.Progress}`);
   });
 }
 

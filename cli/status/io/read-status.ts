@@ -1,3 +1,4 @@
+import { readFloatingAddresses } from '../../engine/io/floating-addresses.ts';
 import type { GitSourceJson } from '../../../shared/docker/api/git.ts';
 import type { LocalTasksJson } from '../../../shared/docker/api/local-tasks.ts';
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
@@ -83,17 +84,18 @@ async function readObjects(
   engine: Reader,
   isCurrent: boolean,
 ): Promise<Omit<StatusFacts, 'problems'>> {
-  const [nodes, services, operations, serverLoss, imbalances, git, httpsPort] = await Promise.all([
+  const [nodes, services, operations, serverLoss, imbalances, git, floating, httpsPort] = await Promise.all([
     engine.get<NodeJson[]>('/nodes'),
     engine.get<ServiceJson[]>('/services?status=true'),
     isCurrent ? engine.get<OperationJson[]>('/cluster/operations') : undefined,
     isCurrent ? readServerLoss(engine) : undefined,
     isCurrent ? readImbalances(engine) : undefined,
     isCurrent ? engine.get<GitSourceJson[]>('/git') : undefined,
+    isCurrent ? readFloatingAddresses(engine) : undefined,
     readHttpsPort(engine),
   ]);
   const urlBase = { httpsPort, nodeAddress: readyAddress(nodes) };
-  return { isCurrent, nodes, services, operations, serverLoss, imbalances, git, urlBase };
+  return { isCurrent, nodes, services, operations, serverLoss, imbalances, git, floating, urlBase };
 }
 
 function isUnavailable(error: unknown): boolean {

@@ -1,3 +1,4 @@
+import { FLOATING_ADDRESSES } from './floating-addresses.ts';
 import { dump } from 'js-yaml';
 import { OPERATOR_ROUTES, UNRESTRICTED_ROUTES } from '../../../agent/api/engine/permissions.ts';
 import { API_VERSION } from '../../../agent/api/engine/version.ts';
@@ -36,6 +37,7 @@ const SECTIONS: readonly Section[] = [
   CLUSTER,
   CERTIFICATES,
   DNS,
+  FLOATING_ADDRESSES,
   ALERT_SINKS,
   USERS,
   IMAGES,

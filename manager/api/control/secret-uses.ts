@@ -18,14 +18,18 @@ export type SecretUse = Readonly<{
   config?: Config;
 }>;
 
-/** Returns the uses of a secret by DNS records, ACME, event sinks and sign-in. `isBackupSecret` covers the backup schedule. */
+/** Returns the uses of a secret by DNS records, floating addresses, ACME, event sinks and sign-in. `isBackupSecret` covers the backup schedule. */
 export function secretUses(view: ReadView, name: string): SecretUse[] {
   if (name === '') return [];
   const uses: SecretUse[] = [];
-  const { dns, acme } = view.cluster()?.spec ?? {};
+  const { dns, acme, floating } = view.cluster()?.spec ?? {};
   if (dns?.provider && dns.secret === name) {
     const remedy = 'give "shoal dns enable" another secret, or run "shoal dns disable"';
     uses.push({ purpose: 'DNS records', remedy });
+  }
+  for (const { address } of floating?.addresses.filter(({ secret }) => secret === name) ?? []) {
+    const remedy = `give "shoal address add ${address}" another secret, or run "shoal address rm ${address}"`;
+    uses.push({ purpose: `the floating address ${address}`, remedy });
   }
   if (acme?.directory && acme.eabSecret === name) {
     const remedy = 'give "shoal cert acme enable" another secret, or run "shoal cert acme disable"';

@@ -3,7 +3,7 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { DnsStatus } from '../../../shared/gen/shoal/v1/dns.ts';
 import { isPublic } from '../../../shared/model/network/public-address.ts';
-import { addressesOfNode, servingNodes, workingNodes } from '../../model/routes/dns.ts';
+import { addressesOfNode, recordAddresses, servingNodes, workingNodes } from '../../model/routes/dns.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** A node that has returned needs a moment to start its proxy, and can fail again. */
@@ -21,7 +21,8 @@ export type Addresses = Pick<DnsStatus, 'published' | 'withdrawn'>;
 export function ownAddresses(view: ReadView, { published, withdrawn }: Addresses): string[] {
   const nodes = [...view.all('node')];
   const advertised = nodes.map(({ status }) => status?.address ?? '').filter(isPublic);
-  return [...published, ...withdrawn, ...nodes.flatMap(addressesOfNode), ...advertised];
+  const floating = view.cluster()?.spec?.floating?.addresses.map(({ address }) => address) ?? [];
+  return [...published, ...withdrawn, ...floating, ...nodes.flatMap(addressesOfNode), ...advertised];
 }
 
 /** The times are in memory, so a new leader starts every wait again. */
@@ -50,10 +51,10 @@ export class AddressBook {
   next(view: ReadView, { published, withdrawn }: Addresses): Addresses {
     const nowMs = this.#clock.monotonicMs();
     const working = workingNodes(view);
-    const serving = [...new Set(servingNodes(view, working).flatMap(addressesOfNode))].sort();
+    const serving = [...new Set(recordAddresses(view, servingNodes(view, working)))].sort();
     const settledAtMs = (address: string) =>
       this.#settledAtMs.get(address) ?? nowMs + this.#settleMs(address);
-    this.#countFailures(working.flatMap(addressesOfNode), published);
+    this.#countFailures([...serving, ...working.flatMap(addressesOfNode)], published);
     this.#settledAtMs = new Map(serving.map((address) => [address, settledAtMs(address)]));
     const settled = serving.filter(
       (address) => published.includes(address) || nowMs >= settledAtMs(address),

@@ -1,3 +1,5 @@
+import type { AssignedAddress } from '../../../shared/gen/shoal/v1/address.ts';
+import { assignedAddresses } from './assigned-addresses.ts';
 import type {
   HostUsers,
   ManagerPeer,
@@ -31,6 +33,7 @@ export type AgentClusterInfo = Readonly<{
   hasMesh: true | undefined;
   unreachableNodeIds: readonly string[];
   isUpgrading: true | undefined;
+  floating: AssignedAddress[];
 }>;
 
 /** Limits the size of a session update. */
@@ -71,6 +74,7 @@ export function agentClusterInfo(view: ReadView): AgentClusterInfo {
     tokenApi: cluster?.spec?.tokenApi,
     dashboard: cluster?.spec?.dashboard,
     hasMesh: cluster?.spec?.mesh || undefined,
+    floating: assignedAddresses(cluster),
     unreachableNodeIds: outwardOnlyNodes(view)
       .filter(isUnreachable)
       .map(({ id }) => id)
@@ -138,6 +142,7 @@ export function updateFor(node: Node, facts: AgentClusterInfo): SessionUpdate {
     hasClusterVolumes: facts.hasClusterVolumes,
     drill: facts.drill,
     hasMesh: facts.hasMesh,
+    floating: facts.floating,
     isJoining: awaitsAdmission(node) || undefined,
     isUpgrading: facts.isUpgrading,
     servesTokenApi: certificateRole === NodeRole.MANAGER ? facts.tokenApi : undefined,

@@ -21,10 +21,15 @@ export function checkDnsSecret(view: Secrets, settings: DnsSettings | undefined)
   else apiTokenOf(view, settings);
 }
 
-export function apiTokenOf(view: Secrets, { secret }: DnsSettings): string {
-  const token = textOf(view, secret);
+/** `subject` begins the error messages. */
+export function apiTokenOf(
+  view: Secrets,
+  { secret }: Pick<DnsSettings, 'secret'>,
+  subject = 'DNS',
+): string {
+  const token = textOf(view, secret, subject);
   if (/^[\x21-\x7e]+$/.test(token) && !/[="']/.test(token)) return token;
-  throw invalid(`DNS: the secret ${secret} must contain only the API token`);
+  throw invalid(`${subject}: the secret ${secret} must contain only the API token`);
 }
 
 export function tsigKeyOf(view: Secrets, { secret }: DnsSettings): TsigKey {
@@ -46,8 +51,8 @@ export function parseTsigKey(text: string): TsigKey | undefined {
   return isValid ? { name, algorithm, secret } : undefined;
 }
 
-function textOf(view: Secrets, name: string): string {
+function textOf(view: Secrets, name: string, subject = 'DNS'): string {
   const data = secretData(view, name);
   if (data === undefined) throw notFound('secret', name);
-  return data.length > MAX_SECRET_BYTES ? '' : decodeText(data, `DNS: the secret ${name}`).trim();
+  return data.length > MAX_SECRET_BYTES ? '' : decodeText(data, `${subject}: the secret ${name}`).trim();
 }

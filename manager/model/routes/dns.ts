@@ -1,16 +1,16 @@
 // The addresses that the DNS records of the routes should have, and what a planned stop of a node waits for.
 
 import type { DnsName, DnsSettings } from '../../../shared/gen/shoal/v1/dns.ts';
-import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
+import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
+import { isInSubnet, isPublic } from '../../../shared/model/network/public-address.ts';
 import { problemOf } from '../../../shared/model/http/dns-settings.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
 import { publicAddressesOf } from '../../../shared/model/node/public-addresses.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';
-import { isDrained, isJoining } from '../nodes/node-state.ts';
-import { missingPaths } from '../nodes/paths.ts';
-import { proxyNodeFilter } from './routes.ts';
+import { isDrained } from '../nodes/node-state.ts';
+import { claimedAddresses } from './floating-addresses.ts';
+import { isRebooting, workingProxies } from './serving.ts';
 
 /** Keeps a response small enough for UDP. */
 const MAX_NODES = 12;
@@ -44,29 +44,34 @@ export function failingNames(view: ReadView): DnsName[] {
   return failing.filter(({ host }) => routed.includes(host));
 }
 
-/** Returns the public nodes whose proxy works. If none has a path to every other node, it returns those with the most paths. */
+/** Returns the public nodes whose proxy works. */
 export function workingNodes(view: ReadView): Node[] {
-  const runsProxy = proxyNodeFilter(view);
-  const running = [...view.sorted('node')].filter((node) => {
-    const { proxyProblem, haproxyProblem } = node.description ?? {};
-    const isUp = node.status?.state === NodeState.READY && !isJoining(node);
-    const isReachable = addressesOfNode(node).length > 0;
-    return isUp && isReachable && runsProxy(node) && !proxyProblem && !haproxyProblem;
-  });
-  const missing = missingPaths(view);
-  const missingOf = ({ id }: Node) => missing.get(id) ?? 0;
-  const fewest = Math.min(...running.map(missingOf));
-  return running.filter((node) => missingOf(node) === fewest);
+  return workingProxies(view, (node) => addressesOfNode(node).length > 0);
 }
 
 /** Returns the nodes that should receive visitors. Those that are about to stop count only if there is no other. */
 export function servingNodes(view: ReadView, serving = workingNodes(view)): Node[] {
-  const isRebooting = (node: Node) =>
-    isCordoned(node) ||
-    (node.maintenance?.kind === 'reboot' && phaseOf(node.maintenance) === 'verifying');
   const steady = serving.filter((node) => !isRebooting(node));
   const choices = [steady.filter((node) => !isDrained(node)), steady, serving];
   return (choices.find(({ length }) => length > 0) ?? []).slice(0, MAX_NODES);
+}
+
+/**
+ * Returns the addresses that the records should have while these nodes serve. Floating addresses replace the nodes' addresses
+ * of their family. A private one does not replace public ones, because visitors from the internet would not reach it.
+ */
+export function recordAddresses(view: ReadView, nodes: readonly Node[]): string[] {
+  const floating = claimedAddresses(view).map(({ address }) => address);
+  const own = nodes.flatMap(addressesOfNode);
+  if (floating.length === 0) return own;
+  const isGlobal = (address: string) => isPublic(address) || isInSubnet(address, '2000::/3');
+  // The choice must not depend on which nodes serve at the moment.
+  const known = [...view.all('node')].flatMap(addressesOfNode);
+  const isPrivate = ![...floating, ...known].some(isGlobal);
+  const usable = floating.filter((address) => isPrivate || isGlobal(address));
+  const isReplaced = (address: string) =>
+    usable.some((one) => one.includes(':') === address.includes(':'));
+  return [...usable, ...own.filter((address) => !isReplaced(address))];
 }
 
 /** Returns why visitors can still get the address of a node that has been instructed to stop, or undefined. */
@@ -74,7 +79,7 @@ export function dnsWait(view: ReadView, node: Node): string | undefined {
   const settings = activeDns(view);
   const { published = [], withdrawn = [], names = [], error } = view.cluster()?.dns ?? {};
   if (settings === undefined || !names.some(({ origin }) => origin !== '')) return undefined;
-  const wanted = servingNodes(view).flatMap(addressesOfNode);
+  const wanted = recordAddresses(view, servingNodes(view));
   const address = addressesOfNode(node).find(
     (one) => [...published, ...withdrawn].includes(one) && !wanted.includes(one),
   );

@@ -1,5 +1,6 @@
 // The rules of a drill, which is a restored cluster that must not contact the systems of the original one.
 
+import { suspendedAddresses } from '../routes/floating-addresses.ts';
 import { driverServiceOf } from '../../../shared/csi/driver-labels.ts';
 import type { ClusterSpec, Mount, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
@@ -22,6 +23,7 @@ export function isDrill(view: Pick<ReadView, 'cluster'>): boolean {
 const OUTBOUND_SETTINGS: Readonly<Record<string, (spec: ClusterSpec) => Partial<ClusterSpec>>> = {
   ACME: ({ acme }) => (acme?.directory ? { acme: undefined } : {}),
   'DNS records': ({ dns }) => (dns?.provider ? { dns: { ...dns, suspended: true } } : {}),
+  'a floating address': suspendedAddresses,
   'an external CA': () => ({ externalCas: [] }),
   'node autoscaling': ({ hostPool }) => (hostPool?.max ? { hostPool: undefined } : {}),
   'scheduled backups': ({ backupSchedule }) =>

@@ -1,3 +1,4 @@
+import { addressWait } from '../../model/routes/floating-addresses.ts';
 import type { NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   type Node,
@@ -52,6 +53,8 @@ export type Checks = Readonly<{
   immovable(node: Node): string[];
   /** Checks that visitors no longer get the node's address from DNS. */
   unwithdrawn(node: Node): string | undefined;
+  /** Checks that the node's floating addresses have moved, unless no other node can take them. */
+  unreleased(node: Node): string | undefined;
   /** Checks that no task runs on the node, and that it has released its cluster volumes. */
   unstopped(node: Node): string | undefined;
   /** Checks that the node's manager and its copies of replicated volumes have caught up. */
@@ -127,6 +130,7 @@ export function checksOf(
       return [...new Set(stuck.map(({ service }) => service.id))];
     },
     unwithdrawn: (node) => dnsWait(view, node),
+    unreleased: (node) => addressWait(view, node),
     unstopped(node) {
       const task = tasksOn(node).find((one) => !isRestartHeld(one) || awaitsRestart(one));
       if (task !== undefined) return waitingFor(task, 'stop');

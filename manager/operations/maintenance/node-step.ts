@@ -80,7 +80,7 @@ export function stepNode(node: Node, record: NodeMaintenance, context: Context):
         return { ...record, pinnedServiceIds: [...record.pinnedServiceIds, ...immovable] };
       const note = checks.unmoved(node) ?? checks.unready(record) ?? block?.reason;
       if (note !== undefined) return waitFor(note, timeoutMs);
-      const resolved = checks.unwithdrawn(node);
+      const resolved = checks.unreleased(node) ?? checks.unwithdrawn(node);
       if (resolved !== undefined) return waitFor(resolved, Math.max(timeoutMs, DNS_LIMIT_MS));
       if (elapsedMs('phase') >= context.lbDelayMs) return enter(record, 'stopping');
       return { ...record, note: `waiting ${durationText(context.lbDelayMs)} for load balancers` };

@@ -1,3 +1,4 @@
+import { HANDOVER_MS } from '../../../shared/model/network/floating-address.ts';
 import { type MaintenancePlan, NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
@@ -40,6 +41,8 @@ const MAX_SKIPPED_PER_STEP = 50;
 const BLOCKER_LIMIT_MS = 6 * 3_600_000;
 /** Limits the cost of a step, because each check of a reboot runs the scheduler. */
 const MAX_CHECKED_PER_STEP = 20;
+/** The move of a floating address can wait for an earlier handover, and is followed by its own. */
+const HANDOVERS_MS = 2 * HANDOVER_MS;
 
 /** Advances an open plan. A step either advances the nodes in progress or starts new ones. */
 export function step(plan: MaintenancePlan, facts: Facts): Step {
@@ -113,6 +116,15 @@ function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts
     if (waitedMs <= (plan.spec?.timeoutMs ?? 0))
       return { plan: withState(plan, 'running', `${nameOf(manager)} is unreachable`), nodes: [] };
   }
+  const releasing = next.flatMap((node) => {
+    const marked = withRecord(plan, node, 'downloaded', { releasesAddresses: true });
+    const reason = checks.unreleased(marked);
+    return reason === undefined ? [] : { node, marked, reason, isTemporary: false };
+  });
+  if (releasing.length > 0) {
+    const unmarked = releasing.filter(({ node }) => !node.maintenance?.releasesAddresses);
+    return { ...blocked(plan, releasing, facts, HANDOVERS_MS), nodes: unmarked.map(({ marked }) => marked) };
+  }
   const start = (node: Node) =>
     withRecord(plan, node, 'installing', { readyTasks: checks.readyTasks(node) });
   return { plan: withState(plan, 'running'), nodes: next.map(start) };
@@ -154,11 +166,11 @@ function* unblocked(
   }
 }
 
-/** Waits while no node can start. The plan's timeout applies once no node waits for another operation. */
-function blocked(plan: MaintenancePlan, delays: readonly Delay[], facts: Facts): Step {
+/** Waits while no node can start. The plan's timeout, plus `extraMs`, applies once no node waits for another operation. */
+function blocked(plan: MaintenancePlan, delays: readonly Delay[], facts: Facts, extraMs = 0): Step {
   const delay = delays.find(({ isTemporary }) => isTemporary) ?? delays[0];
   if (delay === undefined) return { plan, nodes: [] };
-  const { kind, timeoutMs = 0 } = plan.spec ?? {};
+  const [kind, timeoutMs] = [plan.spec?.kind, (plan.spec?.timeoutMs ?? 0) + extraMs];
   const longMs = Math.max(timeoutMs, BLOCKER_LIMIT_MS);
   const isLate = facts.elapsedMs(`${attemptOf(plan)} blocked`) > longMs;
   const isStuck = !delay.isTemporary && facts.elapsedMs(`${attemptOf(plan)} stuck`) > timeoutMs;

@@ -1,3 +1,4 @@
+import { addressWait } from '../../model/routes/floating-addresses.ts';
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import type { OperationKind } from '../../../shared/docker/api/operations.ts';
@@ -104,7 +105,7 @@ function planOperations(view: ReadView): Operation[] {
   return [operation(isUpgrade ? 'upgrade' : 'reboot', CLUSTER, progress, plan.startedAtMs)];
 }
 
-/** A drain lasts while the node has a task, or a volume that has to move, whether or not the caller can read them. */
+/** A drain lasts while the node has a task, or a volume or a floating address that has to move, whether or not the caller can read them. */
 function drainOperations(view: ReadView, node: Node, canRead: CanRead): Operation[] {
   // A down node does not report that its tasks have stopped, and a drain does not wait for that.
   const tasks = (isDown(node) ? [] : [...view.tasksOfNode(node.id)]).filter(
@@ -114,7 +115,11 @@ function drainOperations(view: ReadView, node: Node, canRead: CanRead): Operatio
     ({ isLeaving, location, lacksDestination }) =>
       isLeaving && location ? { ...location, lacksDestination } : [],
   );
-  if (tasks.length + volumes.length === 0) return [];
+  const subject = { id: node.id, name: displayName('node', node) };
+  if (tasks.length + volumes.length === 0) {
+    const wait = addressWait(view, node);
+    return wait === undefined ? [] : [operation('drain', subject, wait)];
+  }
   const ownTasks = tasks.filter((task) => canRead('task', task));
   const ownVolumes = volumes.filter((location) => canRead('location', location));
   const left = [
@@ -139,7 +144,7 @@ function drainOperations(view: ReadView, node: Node, canRead: CanRead): Operatio
     left.length === 0
       ? 'waiting for tasks or volumes outside your scope'
       : joined([`${left.join(' and ')} left`, obstacle]);
-  return [operation('drain', { id: node.id, name: displayName('node', node) }, progress)];
+  return [operation('drain', subject, progress)];
 }
 
 function moveProgress(view: ReadView, move: LocationMove): string {

@@ -1,3 +1,4 @@
+import { type AddressDeps, runAddresses } from '../../integrations/addresses/runner.ts';
 import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
 import { type CertificateDeps, runCertificates } from '../../integrations/certificates/runner.ts';
 import { type DnsDeps, runDns } from '../../integrations/dns/runner.ts';
@@ -50,6 +51,7 @@ export type SharedComponents = Pick<RunnerDeps, 'control' | 'audit' | 'logs'> &
 
 /** Everything that the leader's loops use. `open.ts` provides real I/O, and the simulation provides models. */
 export type LeaderPorts = SharedComponents &
+  AddressDeps &
   BackupsDeps &
   VerificationDeps &
   DnsDeps &
@@ -73,6 +75,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     liveness: (signal) => liveness.run(signal),
     traffic: (signal) => traffic.run(signal),
     scheduler: (signal) => runScheduler(ports, signal),
+    addresses: (signal) => runAddresses(ports, signal),
     autoscaler: (signal) => autoscaler.run(signal),
     releases: (signal) => runReleases(ports, signal),
     passwords: (signal) => runPasswords(ports, signal),

@@ -1,3 +1,4 @@
+import { addressProviderOpener } from '../../integrations/addresses/io/open.ts';
 import { uncompressedArchive } from '../../../shared/backups/io/archive-compression.ts';
 import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
@@ -79,6 +80,7 @@ export function openLeader({ start, log }: ManagerContext) {
     uncompress: uncompressedArchive,
     verify: verifyBackup,
     verifyImages,
+    openAddressProvider: addressProviderOpener(deps, start),
     ...dnsPorts(deps, start),
     certificates: certificatePorts(deps, start, services.liveness),
   });

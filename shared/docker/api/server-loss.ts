@@ -18,6 +18,7 @@ export const LOSS_CAUSES = [
   'delay',
   'proxy',
   'address',
+  'floating-address',
 ] as const;
 export type LossCause = (typeof LOSS_CAUSES)[number];
 
@@ -53,7 +54,8 @@ export type DoubtCode =
   | 'no-proxy'
   | 'route-auth'
   | 'dns-unmanaged'
-  | 'dns-quorum';
+  | 'dns-quorum'
+  | 'address-failing';
 
 export type LossCode = LossCause | DoubtCode | Exclude<MemoryGrade, 'fits'>;
 

@@ -1,3 +1,4 @@
+import { checkFloatingAddresses } from '../network/floating-address.ts';
 import { NS_PER_MS, NS_PER_SECOND } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import { ClusterSpec, type ImagePolicy } from '../../gen/shoal/v1/objects.ts';
@@ -45,6 +46,7 @@ export const DEFAULT_CLUSTER_SPEC: ClusterSpec = ClusterSpec.fromPartial({
  * valid value.
  */
 export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): ClusterSpec {
+  const floating = given.floating ?? before.floating;
   return {
     ...given,
     name: given.name || before.name,
@@ -64,6 +66,7 @@ export function completeClusterSpec(given: ClusterSpec, before: ClusterSpec): Cl
     httpIngress: given.httpIngress ?? before.httpIngress,
     acme: given.acme ?? before.acme,
     dns: given.dns ?? before.dns,
+    floating: floating?.addresses.length ? floating : undefined,
     drill: before.drill,
     addressRanges: given.addressRanges ?? before.addressRanges,
     mesh: (given.mesh ?? before.mesh) || undefined,
@@ -85,6 +88,7 @@ export function checkClusterSpec(spec: ClusterSpec, before: ClusterSpec): void {
     throw invalid('the address ranges cannot be changed after the cluster has been created');
   checkLabels('labels', spec.labels);
   if (spec.dns?.provider) checkDnsSettings(spec.dns);
+  checkFloatingAddresses(spec.floating?.addresses ?? []);
   if (spec.dispatcherHeartbeatNs < 0) {
     throw invalid('heartbeat time period cannot be a negative duration');
   }

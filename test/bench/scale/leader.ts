@@ -52,6 +52,7 @@ export function leaderPorts(
     program: undefined,
     openSink: unused,
     openDns: unused,
+    openAddressProvider: unused,
     lookUp: unused,
     openNameServers: unused,
     openStore: unused,

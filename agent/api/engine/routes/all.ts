@@ -1,3 +1,4 @@
+import { floatingAddressRoutes } from './floating-addresses.ts';
 import { buildkitRoutes } from '../../buildkit/routes.ts';
 import type { Route } from '../../http/router.ts';
 import { ExecTable } from '../containers/exec-table.ts';
@@ -65,6 +66,7 @@ export function engineRoutes(deps: EngineDeps): Route[] {
     ...clusterRoutes(deps),
     ...certificateRoutes(deps),
     ...dnsRoutes(deps),
+    ...floatingAddressRoutes(deps),
     ...alertSinkRoutes(deps),
     ...userRoutes(deps),
     ...nodeRoutes(deps),

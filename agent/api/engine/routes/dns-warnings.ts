@@ -27,6 +27,7 @@ export async function dnsWarnings(
       resolved,
       nodes,
       (cluster?.spec?.httpIngress?.trustedProxies.length ?? 0) > 0,
+      cluster?.spec?.floating?.addresses.map(({ address }) => address),
     );
   } catch (error) {
     deps.log.debug('cannot check the host names of routes', { error: messageOf(error) });

@@ -34,16 +34,18 @@ export function hostNameWarnings(
   names: readonly ResolvedName[],
   nodes: readonly Node[],
   hasLoadBalancer: boolean,
+  floating: readonly string[] = [],
 ): string[] {
-  const own = new Set(
-    nodes.flatMap(({ status, description }) => [
+  const own = new Set([
+    ...floating,
+    ...nodes.flatMap(({ status, description }) => [
       status?.address,
       ...(description?.inventory?.addresses ?? []),
     ]),
-  );
+  ]);
   return names.flatMap(({ name, addresses }) => {
     if (addresses.length === 0)
-      return `host name ${name} has no address in DNS: add an A or AAAA record with the address of a node`;
+      return `host name ${name} has no address in DNS: add an A or AAAA record with ${floating[0] ?? 'the address of a node'}`;
     const foreign = addresses.filter((address) => !own.has(canonicalHostAddress(address)));
     if (foreign.length === 0 || hasLoadBalancer) return [];
     const also = foreign.length < addresses.length ? 'also ' : '';

@@ -1,4 +1,5 @@
-import { cpus, networkInterfaces, totalmem } from 'node:os';
+import { ownInterfaces } from '../../../network/floating/io/own-interfaces.ts';
+import { cpus, totalmem } from 'node:os';
 import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { type GenericResource, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { runCheckedSync } from '../../../../shared/io/run-program.ts';
@@ -26,10 +27,10 @@ const PLUGINS = [
 ];
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64' };
 
-/** Returns this host's IPv4 addresses, except those of Shoal's bridges and of the mesh, which cannot be advertised. */
+/** Returns this host's IPv4 addresses, except floating addresses and those of Shoal's bridges and of the mesh, which cannot be advertised. */
 export function hostInterfaces(): InterfaceAddress[] {
-  return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
-    (addresses ?? [])
+  return ownInterfaces().flatMap(([name, addresses]) =>
+    addresses
       .filter(({ family }) => family === 'IPv4' && !isOwnBridge(name) && name !== MESH_LINK)
       .map(({ address, internal }) => ({ name, address, internal })),
   );

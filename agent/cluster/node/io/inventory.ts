@@ -1,5 +1,5 @@
+import { ownInterfaces } from '../../../network/floating/io/own-interfaces.ts';
 import { type Dirent, readdirSync, statSync } from 'node:fs';
-import { networkInterfaces } from 'node:os';
 import type { HostInventory, Resources } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../../shared/log.ts';
 import {
@@ -40,8 +40,8 @@ export function withGpus(
 }
 
 function hostAddresses(): string[] {
-  return Object.entries(networkInterfaces())
-    .flatMap(([name, addresses = []]) => (isOwnBridge(name) ? [] : addresses))
+  return ownInterfaces()
+    .flatMap(([name, addresses]) => (isOwnBridge(name) ? [] : addresses))
     .flatMap(({ address }) => canonicalHostAddress(address) ?? [])
     .filter((address) => !/^(127\.|169\.254\.|fe80:|::1$)/.test(address));
 }

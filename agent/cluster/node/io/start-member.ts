@@ -1,3 +1,4 @@
+import { openAddressFollower } from '../../../network/floating/io/open-follower.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
@@ -161,6 +162,7 @@ export async function startMember(
         raftAdvertiseAddress: joinHostPort(advertised.host, flags.raftPort),
         ...(flags.hostProgram !== '' && { hostProgram: flags.hostProgram }),
         ...(flags.acmeDnsProgram !== '' && { acmeDnsProgram: flags.acmeDnsProgram }),
+        ...(flags.addressProgram !== '' && { addressProgram: flags.addressProgram }),
         proxies: flags.proxies,
         diskPressure: flags.diskPressure,
       },
@@ -393,6 +395,16 @@ export async function startMember(
     hasTask: (taskId) => tasks.task(taskId) !== undefined,
     onChange: () => session.describe(description()),
   });
+  const addresses = openAddressFollower({
+    nodeId: record.nodeId,
+    directory: parts.paths.addressRun,
+    command: (args) => parts.detachedCommand([parts.paths.addressProgram, ...args]),
+    isUnready: (): boolean => member.servingProblem() !== undefined,
+    onHandover: () => proxy.closeConnections(),
+    onChange: () => session.describe(description()),
+    clock,
+    log: log.with({ part: 'addresses' }),
+  });
   const description = (): NodeDescription =>
     NodeDescription.fromPartial({
       ...host,
@@ -419,6 +431,7 @@ export async function startMember(
       ...volumeReporter.fields,
       fileServers: fileServers.report,
       contents,
+      floating: addresses.report,
       failedLookups: lookups.report,
       peers: peers.report,
       diskPressure: parts.disk.pressure,
@@ -662,6 +675,7 @@ export async function startMember(
     images: sharing,
     serviceImages,
     maintenance,
+    addresses,
     followHost: async (signal) => {
       await Promise.all([
         followDrivers(signal),

@@ -80,6 +80,8 @@ export type HostParts = Readonly<{
   flags: AgentFlags;
   paths: Pick<
     HostPaths,
+    | 'addressProgram'
+    | 'addressRun'
     | 'containerdSocket'
     | 'lastContact'
     | 'managerPidFile'

@@ -102,6 +102,7 @@ export class HaproxyController implements Haproxy {
   #saveTimer: Timer | undefined;
   #recoveryTimer: Timer | undefined;
   #isGateClosed = false;
+  #isReloadRequested = false;
   #isClosed = false;
 
   constructor(options: Options) {
@@ -191,6 +192,11 @@ export class HaproxyController implements Haproxy {
 
   heldRequests(): Promise<readonly HeldConnections[]> {
     return this.#queue.run(async () => (this.#worker ? this.#meter.heldRequests(this.#run) : []));
+  }
+
+  closeConnections(): void {
+    this.#isReloadRequested = true;
+    void this.#startSlowWork();
   }
 
   async close(): Promise<void> {
@@ -362,6 +368,7 @@ export class HaproxyController implements Haproxy {
     const { backends, hasRealm } = this.#capacityOf(worker);
     const demand = state.staging.demand();
     return (
+      this.#isReloadRequested ||
       loaded.get('binary') !== target.binary ||
       loaded.get(DEFAULT_CERTIFICATE) !== defaultCertificateOf(tables) ||
       loaded.has(ACCESS_LOG_KEY) !== tables.of('settings').has(ACCESS_LOG_KEY) ||
@@ -397,6 +404,7 @@ export class HaproxyController implements Haproxy {
       this.#invalidateFiles();
       throw error;
     }
+    this.#isReloadRequested = false;
     const error = this.#master.reload().catch((cause: unknown) => cause);
     this.#reload = { session, tables, target, error };
   }

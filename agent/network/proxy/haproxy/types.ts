@@ -42,6 +42,8 @@ export interface ProxyProcess {
 export interface Haproxy extends HttpProxy {
   /** True while the slow work of an update continues. */
   readonly isBusy: boolean;
+  /** Reloads soon, after which the open connections close with their next response. */
+  closeConnections(): void;
   /** Stops supervising the process and leaves it running. */
   close(): Promise<void>;
 }

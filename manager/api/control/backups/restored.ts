@@ -1,3 +1,4 @@
+import { suspendedAddresses } from '../../../model/routes/floating-addresses.ts';
 import {
   BackupStatus,
   type Cluster,
@@ -16,7 +17,7 @@ import { ownManagerNode } from '../nodes/own-node.ts';
 /**
  * Returns the first transaction of a cluster that was restored from a backup onto a new node. All nodes in the backup
  * become workers and are marked down until they reconnect. The operator removes the nodes that are lost, and their
- * tasks are replaced. The backup schedule, the DNS records and deployments from Git are suspended, and releases and replacements in progress are ended.
+ * tasks are replaced. The backup schedule, the DNS records, the floating addresses and deployments from Git are suspended, and releases and replacements in progress are ended.
  */
 export function restoredObjects(
   view: ReadView,
@@ -50,14 +51,15 @@ function clusterActions(view: ReadView): StoreAction[] {
   const cluster = view.cluster();
   if (cluster === undefined) return [];
   const suspended = suspendedBackups(cluster);
-  const { spec, ...restored } = { ...cluster, ...suspended, volumeReplacements: [] };
+  const restored = { ...cluster, ...suspended, volumeReplacements: [], floating: [] };
+  const spec = restored.spec && { ...restored.spec, ...suspendedAddresses(restored.spec) };
   // The original cluster can still be running, and would lose its visitors.
   if (spec?.dns?.provider) {
     const dns = restored.dns && { ...restored.dns, settingsKey: '' };
     const paused = { ...spec, dns: { ...spec.dns, suspended: true } };
     return [updateAction('cluster', { ...restored, dns, spec: paused })];
   }
-  if (suspended === undefined && cluster.volumeReplacements.length === 0) return [];
+  if (suspended === undefined && !spec?.floating && cluster.volumeReplacements.length === 0) return [];
   return [updateAction('cluster', { ...restored, spec })];
 }
 

@@ -1,3 +1,4 @@
+import { checkAddressUse } from './floating-addresses.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ClusterInfo, UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import {
@@ -71,6 +72,7 @@ export async function updateCluster(
   checkProxySettings(store, spec);
   checkEabSecret(store, spec.acme);
   checkDnsSecret(store, spec.dns);
+  checkAddressUse(store, spec, before);
   const backupStatus = backupStatusOf(stored, spec, store, clock.now());
   const required = checkVersionGates(store, 'cluster', spec, before);
   checkMeshSwitch(store, spec, before);

@@ -8,14 +8,15 @@ import { redact } from '../../../../shared/text/redact.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import { ThrottledError } from '../provider.ts';
 
-export type ApiOptions = Readonly<{
+export type ApiTarget = Readonly<{
   /** The URL that the paths are appended to. */
   base: string;
   token: string;
   agent: Agent | false;
-  ttlSeconds: number;
   clock: Clock;
 }>;
+
+export type ApiOptions = ApiTarget & Readonly<{ ttlSeconds: number }>;
 
 export type ApiCall = (
   method: string,
@@ -42,7 +43,7 @@ export class ApiError extends Error {
 /** Returns a function that sends a request with a bearer token. `errorOf` describes the body of a failure. */
 export function jsonApi(
   title: string,
-  { base, token, agent, clock }: ApiOptions,
+  { base, token, agent, clock }: ApiTarget,
   errorOf: (body: JsonFields) => string,
 ): ApiCall {
   const send = async (method: string, path: string, body: unknown, signal: AbortSignal) => {

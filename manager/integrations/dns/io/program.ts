@@ -1,25 +1,14 @@
 import { jsonFields } from '../../../../shared/json/fields.ts';
 import type { Log } from '../../../../shared/log.ts';
 import { canonicalIp } from '../../../../shared/model/node/public-addresses.ts';
-import { operatorProgram } from '../../outbound/io/operator-program.ts';
+import { jsonProgram } from '../../outbound/io/operator-program.ts';
 import type { NameProvider } from '../provider.ts';
 
 const TIMEOUT_MS = 60_000;
 
 /** Returns a provider that runs the operator's program with the actions `get` and `set`. */
 export function programProvider(path: string, ttl: number, log: Log): NameProvider {
-  const program = operatorProgram('DNS program', path, log, TIMEOUT_MS);
-  const run = async (action: string, request: object, signal: AbortSignal) => {
-    let output = '';
-    const text = `${JSON.stringify({ action, ...request })}\n`;
-    const onOutput = (stdout: string) => {
-      output = stdout;
-    };
-    const error = await program.call(action, { text, secret: '', onOutput }, signal);
-    signal.throwIfAborted();
-    if (error !== undefined) throw new Error(`the DNS program failed: ${error}`);
-    return output;
-  };
+  const run = jsonProgram('DNS program', path, log, TIMEOUT_MS);
   return {
     async read({ zone, host }, signal) {
       const { A, AAAA, CNAME } = jsonFields(await run('get', { zone, name: host }, signal));

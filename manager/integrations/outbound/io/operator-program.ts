@@ -59,3 +59,19 @@ export function operatorProgram(title: string, path: string, log: Log, withinMs 
     },
   };
 }
+
+/** Returns a function that passes a request to the operator's executable as JSON, and resolves with its output. It throws on failure. */
+export function jsonProgram(title: string, path: string, log: Log, withinMs: number) {
+  const program = operatorProgram(title, path, log, withinMs);
+  return async (action: string, request: object, signal: AbortSignal): Promise<string> => {
+    let output = '';
+    const text = `${JSON.stringify({ action, ...request })}\n`;
+    const onOutput = (stdout: string) => {
+      output = stdout;
+    };
+    const error = await program.call(action, { text, secret: '', onOutput }, signal);
+    signal.throwIfAborted();
+    if (error !== undefined) throw new Error(`the ${title} failed: ${error}`);
+    return output;
+  };
+}

@@ -21,6 +21,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { AssignedAddress } from "./address.ts";
 import { TaskSamples } from "./autoscale.ts";
 import { AcmeChallenge, HostCertificate, HttpIngressSettings, ServiceRoutes } from "./ingress.ts";
 import { LogPublication, LogPublicationEnd, LogSubscription } from "./logs.ts";
@@ -461,6 +462,7 @@ export interface SessionUpdate {
     | undefined;
   /** ClusterSpec.mesh. */
   hasMesh?: boolean | undefined;
+  floating: AssignedAddress[];
 }
 
 /**
@@ -4248,6 +4250,7 @@ function createBaseSessionUpdate(): SessionUpdate {
     servesDashboard: undefined,
     isJoining: undefined,
     hasMesh: undefined,
+    floating: [],
   };
 }
 
@@ -4309,6 +4312,9 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     }
     if (message.hasMesh !== undefined) {
       writer.uint32(728).bool(message.hasMesh);
+    }
+    for (const v of message.floating) {
+      AssignedAddress.encode(v!, writer.uint32(802).fork()).join();
     }
     return writer;
   },
@@ -4478,6 +4484,14 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
             message.hasMesh = reader.bool();
             continue;
           }
+          case 100: {
+            if (tag !== 802) {
+              break;
+            }
+
+            message.floating.push(AssignedAddress.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4518,6 +4532,7 @@ export const SessionUpdate: MessageFns<SessionUpdate> = {
     message.servesDashboard = object.servesDashboard ?? undefined;
     message.isJoining = object.isJoining ?? undefined;
     message.hasMesh = object.hasMesh ?? undefined;
+    message.floating = object.floating?.map((e) => AssignedAddress.fromPartial(e)) || [];
     return message;
   },
 };

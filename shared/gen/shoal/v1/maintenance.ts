@@ -93,6 +93,10 @@ export interface NodeMaintenance {
   packageDigest: string;
   /** The host:port of nodes that have the package. */
   sources: string[];
+  /** True while the installation waits for the node's floating addresses to move. */
+  releasesAddresses?:
+    | boolean
+    | undefined;
   /** The remaining fields apply to reboots. The agent reboots only while this is its boot ID. */
   bootId: string;
   /** The services whose placement rules allow no other node. */
@@ -791,6 +795,7 @@ function createBaseNodeMaintenance(): NodeMaintenance {
     version: "",
     packageDigest: "",
     sources: [],
+    releasesAddresses: undefined,
     bootId: "",
     pinnedServiceIds: [],
   };
@@ -836,6 +841,9 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
     }
     for (const v of message.sources) {
       writer.uint32(98).string(v!);
+    }
+    if (message.releasesAddresses !== undefined) {
+      writer.uint32(112).bool(message.releasesAddresses);
     }
     if (message.bootId !== "") {
       writer.uint32(162).string(message.bootId);
@@ -966,6 +974,14 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
             message.sources.push(reader.string());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.releasesAddresses = reader.bool();
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -1020,6 +1036,7 @@ export const NodeMaintenance: MessageFns<NodeMaintenance> = {
     message.version = object.version ?? "";
     message.packageDigest = object.packageDigest ?? "";
     message.sources = object.sources?.map((e) => e) || [];
+    message.releasesAddresses = object.releasesAddresses ?? undefined;
     message.bootId = object.bootId ?? "";
     message.pinnedServiceIds = object.pinnedServiceIds?.map((e) => e) || [];
     return message;

@@ -4,6 +4,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "../../../protobuf/io/wire.ts";
 import { unpooled } from "../../../unpooled.ts";
+import { AddressReports, AddressStatus, FloatingAddresses } from "./address.ts";
 import { AutoscaleSpec, LoadModel, ScaleMemory, ScaleRecord, TaskSize } from "./autoscale.ts";
 import { AcmeOrder, AcmeSettings, CertificateFailure, IssuedCertificate, OrderAttempt } from "./certificates.ts";
 import { DnsSettings, DnsStatus } from "./dns.ts";
@@ -1337,7 +1338,11 @@ export interface NodeDescription {
     | boolean
     | undefined;
   /** Absent until the node has checked its storage. */
-  contents?: NodeContents | undefined;
+  contents?:
+    | NodeContents
+    | undefined;
+  /** Absent unless the cluster has floating addresses, and the node has received them since its daemon started. */
+  floating?: AddressReports | undefined;
 }
 
 export interface NodeDescription_EngineLabelsEntry {
@@ -2132,7 +2137,11 @@ export interface ClusterSpec {
     | DnsSettings
     | undefined;
   /** Turns the daily check for newer images off. If absent in a request, the stored value is kept. */
-  imageChecksOff?: boolean | undefined;
+  imageChecksOff?:
+    | boolean
+    | undefined;
+  /** If absent in a request, the stored value is kept. */
+  floating?: FloatingAddresses | undefined;
 }
 
 export interface ClusterSpec_LabelsEntry {
@@ -2454,6 +2463,7 @@ export interface Cluster {
   /** The replacements in progress and the last finished ones, oldest first. */
   volumeReplacements: VolumeReplacement[];
   dns?: DnsStatus | undefined;
+  floating: AddressStatus[];
 }
 
 /** The delivery progress of an event sink, written by the leader. Its id is that of the config that defines the sink. */
@@ -11782,6 +11792,7 @@ function createBaseNodeDescription(): NodeDescription {
     frozenNodes: undefined,
     isCpuSaturated: undefined,
     contents: undefined,
+    floating: undefined,
   };
 }
 
@@ -11915,6 +11926,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     }
     if (message.contents !== undefined) {
       NodeContents.encode(message.contents, writer.uint32(1362).fork()).join();
+    }
+    if (message.floating !== undefined) {
+      AddressReports.encode(message.floating, writer.uint32(1522).fork()).join();
     }
     return writer;
   },
@@ -12279,6 +12293,14 @@ export const NodeDescription: MessageFns<NodeDescription> = {
             message.contents = NodeContents.decode(reader, reader.uint32());
             continue;
           }
+          case 190: {
+            if (tag !== 1522) {
+              break;
+            }
+
+            message.floating = AddressReports.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -12382,6 +12404,9 @@ export const NodeDescription: MessageFns<NodeDescription> = {
     message.isCpuSaturated = object.isCpuSaturated ?? undefined;
     message.contents = (object.contents !== undefined && object.contents !== null)
       ? NodeContents.fromPartial(object.contents)
+      : undefined;
+    message.floating = (object.floating !== undefined && object.floating !== null)
+      ? AddressReports.fromPartial(object.floating)
       : undefined;
     return message;
   },
@@ -18908,6 +18933,7 @@ function createBaseClusterSpec(): ClusterSpec {
     addressRanges: undefined,
     dns: undefined,
     imageChecksOff: undefined,
+    floating: undefined,
   };
 }
 
@@ -18993,6 +19019,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
     }
     if (message.imageChecksOff !== undefined) {
       writer.uint32(568).bool(message.imageChecksOff);
+    }
+    if (message.floating !== undefined) {
+      FloatingAddresses.encode(message.floating, writer.uint32(642).fork()).join();
     }
     return writer;
   },
@@ -19229,6 +19258,14 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
             message.imageChecksOff = reader.bool();
             continue;
           }
+          case 80: {
+            if (tag !== 642) {
+              break;
+            }
+
+            message.floating = FloatingAddresses.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -19295,6 +19332,9 @@ export const ClusterSpec: MessageFns<ClusterSpec> = {
       : undefined;
     message.dns = (object.dns !== undefined && object.dns !== null) ? DnsSettings.fromPartial(object.dns) : undefined;
     message.imageChecksOff = object.imageChecksOff ?? undefined;
+    message.floating = (object.floating !== undefined && object.floating !== null)
+      ? FloatingAddresses.fromPartial(object.floating)
+      : undefined;
     return message;
   },
 };
@@ -21686,6 +21726,7 @@ function createBaseCluster(): Cluster {
     maintenance: undefined,
     volumeReplacements: [],
     dns: undefined,
+    floating: [],
   };
 }
 
@@ -21732,6 +21773,9 @@ export const Cluster: MessageFns<Cluster> = {
     }
     if (message.dns !== undefined) {
       DnsStatus.encode(message.dns, writer.uint32(722).fork()).join();
+    }
+    for (const v of message.floating) {
+      AddressStatus.encode(v!, writer.uint32(802).fork()).join();
     }
     return writer;
   },
@@ -21861,6 +21905,14 @@ export const Cluster: MessageFns<Cluster> = {
             message.dns = DnsStatus.decode(reader, reader.uint32());
             continue;
           }
+          case 100: {
+            if (tag !== 802) {
+              break;
+            }
+
+            message.floating.push(AddressStatus.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -21904,6 +21956,7 @@ export const Cluster: MessageFns<Cluster> = {
       : undefined;
     message.volumeReplacements = object.volumeReplacements?.map((e) => VolumeReplacement.fromPartial(e)) || [];
     message.dns = (object.dns !== undefined && object.dns !== null) ? DnsStatus.fromPartial(object.dns) : undefined;
+    message.floating = object.floating?.map((e) => AddressStatus.fromPartial(e)) || [];
     return message;
   },
 };

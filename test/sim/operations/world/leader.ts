@@ -60,6 +60,7 @@ export function startLeader(world: Environment, consensus: Term): Leader {
     program: world.provider,
     openSink: world.outside.openSink,
     openDns: world.zone.open,
+    openAddressProvider: unmodelled,
     openNameServers: () => nameServersOf((host) => world.zone.addressesOf(host)),
     lookUp: async (host) => world.zone.addressesOf(host),
     certificates: {
