@@ -43,7 +43,11 @@ export const FLAGS = [
     'PATH',
     'Executable that creates and removes TXT records for DNS-01 challenges (managers only)',
   ],
-  ['address-program', 'PATH', 'Executable that routes a floating address to a node (managers only)'],
+  [
+    'address-program',
+    'PATH',
+    'Executable that routes a floating address to a node (managers only)',
+  ],
   ['replication-volume-group', 'NAME', 'LVM volume group that stores copies of replicated volumes'],
   [
     'replication-directory',

@@ -1,5 +1,5 @@
-import { address } from './address.ts';
 import type { Command, Group } from '../command-line/command.ts';
+import { address } from './address.ts';
 import { alert } from './alert.ts';
 import { attach } from './attach.ts';
 import { audit } from './audit.ts';

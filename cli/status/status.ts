@@ -1,8 +1,8 @@
 // Builds the result of `shoal status`. The health comes only from the managers' list of problems.
 
-import type { FloatingAddressJson } from '../../shared/docker/api/floating-addresses.ts';
 import { nodeState } from '../../shared/dashboard/node-state.ts';
 import { compareNames } from '../../shared/dashboard/tasks.ts';
+import type { FloatingAddressJson } from '../../shared/docker/api/floating-addresses.ts';
 import type { GitSourceJson } from '../../shared/docker/api/git.ts';
 import type { ImbalanceJson } from '../../shared/docker/api/imbalances.ts';
 import type { LocalTaskJson, LocalTasksJson } from '../../shared/docker/api/local-tasks.ts';

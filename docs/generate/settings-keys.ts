@@ -24,7 +24,9 @@ export const FLAG_DETAILS: Readonly<Partial<Record<(typeof FLAGS)[number][0], Fl
     key: 'metrics-addr',
     note: 'An example is `127.0.0.1:9323`. See [Monitoring](../guides/monitoring.md).',
   },
-  'address-program': { note: 'See [A floating address](../guides/floating-address.md#other-providers).' },
+  'address-program': {
+    note: 'See [A floating address](../guides/floating-address.md#other-providers).',
+  },
   'acme-dns-program': { note: 'See [Certificates](../guides/certificates.md).' },
   'replication-volume-group': {
     note: 'See [Replicated volumes](../guides/replicated-volumes.md).',

@@ -1,14 +1,14 @@
 // The rules about the cluster as a whole, and about its sinks.
 
-import type { AddressStatus } from '../../shared/gen/shoal/v1/address.ts';
-import { SUSPENDED_ADDRESS_TEXT } from '../../shared/model/network/floating-address.ts';
 import { SUSPENDED_TEXT, shrunkText } from '../../shared/backups/messages.ts';
+import type { AddressStatus } from '../../shared/gen/shoal/v1/address.ts';
 import type { Cluster } from '../../shared/gen/shoal/v1/objects.ts';
 import { ORIGINAL_HEARTBEAT_LABEL } from '../../shared/maintenance/plan.ts';
 import { CURRENT_FORMAT } from '../../shared/migrations/format.ts';
 import { isAlertSink } from '../../shared/model/cluster/alert-sink.ts';
 import { problemOf } from '../../shared/model/http/dns-settings.ts';
 import { nextTime, parseCron } from '../../shared/model/jobs/cron.ts';
+import { SUSPENDED_ADDRESS_TEXT } from '../../shared/model/network/floating-address.ts';
 import { blockingNode } from '../../shared/version-gates/support.ts';
 import { isDown } from '../model/nodes/node-state.ts';
 import { failingNames } from '../model/routes/dns.ts';
@@ -103,7 +103,10 @@ function addressFailing({ spec, floating }: Cluster): Finding {
     isActive && addresses.some((one) => one.address === address && one.provider !== '');
   const worst = failing.find((one) => !isWorking(one)) ?? failing[0];
   if (worst !== undefined)
-    return { cause: `${worst.address}: ${worst.problem}`, ...(isWorking(worst) && { severity: 'warning' }) };
+    return {
+      cause: `${worst.address}: ${worst.problem}`,
+      ...(isWorking(worst) && { severity: 'warning' }),
+    };
   const { address } = addresses.find(({ suspended }) => suspended) ?? {};
   if (address === undefined) return {};
   return {

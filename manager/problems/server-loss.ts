@@ -515,7 +515,8 @@ function generalAdvice(
   const unobserved = doubts.find(({ code }) => code === 'peers-unobserved');
   if (unobserved)
     return `run "shoal service restart ${unobserved.service}", so that its lookups are seen`;
-  return facts.floating.length === 0 && services.some(({ spec }) => routesOfSpec(spec).some(isPublic))
+  return facts.floating.length === 0 &&
+    services.some(({ spec }) => routesOfSpec(spec).some(isPublic))
     ? 'visitors of a lost server can wait for minutes: unless a load balancer checks the servers, add a floating address with "shoal address add"'
     : '';
 }

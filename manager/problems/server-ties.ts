@@ -1,6 +1,5 @@
 // The rules for the loss of a server: what ties a service to one node, and what is not known to be safe.
 
-import { addressStatusOf, betterThan, RANK, standingsOf } from '../model/routes/floating-addresses.ts';
 import type { LossCause } from '../../shared/docker/api/server-loss.ts';
 import {
   type Node,
@@ -25,6 +24,12 @@ import { NodeFinder } from '../model/nodes/node-finder.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
 import { ownEndpoints } from '../model/nodes/own-endpoints.ts';
 import { activeDns, addressesOfNode, recordAddresses, servingNodes } from '../model/routes/dns.ts';
+import {
+  addressStatusOf,
+  betterThan,
+  RANK,
+  standingsOf,
+} from '../model/routes/floating-addresses.ts';
 import { proxyNodeFilter } from '../model/routes/routes.ts';
 import { availabilityGroupOf, budgetKeyOf } from '../model/services/availability-group.ts';
 import { replicaTasks } from '../model/services/replica-tasks.ts';
@@ -104,7 +109,9 @@ export function factsOf(
     /** The nodes in the DNS records, and the state of each name. Undefined unless Shoal keeps records. */
     dns: hasDns
       ? {
-          nodes: published.filter((node) => addressesOfNode(node).some((one) => records.includes(one))),
+          nodes: published.filter((node) =>
+            addressesOfNode(node).some((one) => records.includes(one)),
+          ),
           names: new Map(view.cluster()?.dns?.names.map((name) => [name.host, name])),
         }
       : undefined,

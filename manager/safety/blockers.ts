@@ -1,7 +1,6 @@
 // The table of everything that delays the reboot, upgrade or removal of a node. docs/reference/blockers.md is generated
 // from it.
 
-import { addressWait } from '../model/routes/floating-addresses.ts';
 import {
   type Node,
   NodeState,
@@ -15,6 +14,7 @@ import { restartPolicyOf } from '../../shared/model/service/restart-policy.ts';
 import { reasonText } from '../../shared/reasons/text.ts';
 import { disruptionOf, isDrained } from '../model/nodes/node-state.ts';
 import { dnsWait } from '../model/routes/dns.ts';
+import { addressWait } from '../model/routes/floating-addresses.ts';
 import { isUpdating } from '../model/services/service-policy.ts';
 import { nameOf } from '../model/volumes/locations/bindings.ts';
 import { leavesForReboot } from '../model/volumes/locations/placed.ts';

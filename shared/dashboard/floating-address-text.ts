@@ -4,7 +4,9 @@ import type { FloatingAddressJson } from '../docker/api/floating-addresses.ts';
 export function floatingAddressText(one: FloatingAddressJson): string {
   const { Address, State, Holder, Previous, Problem } = one;
   const place = Holder ? `is on ${Holder.Hostname}` : 'is on no node';
-  const moving = Previous ? `, and ${Previous.Hostname} finishes its connections` : ', and is moving';
+  const moving = Previous
+    ? `, and ${Previous.Hostname} finishes its connections`
+    : ', and is moving';
   const state = State === 'suspended' ? 'is suspended' : place;
   return `The address ${Address} ${state}${State === 'moving' ? moving : ''}${Problem && `: ${Problem}`}.`;
 }

@@ -16,7 +16,7 @@ const CALLS: Readonly<Record<string, readonly string[]>> = {
   GET: [
     'nodes|services|tasks|autoscale|routes|problems|events|networks|volumes|secrets|configs',
     'cluster/(load|maintenance|operations|server-loss|task-summary|task-page|volumes)',
-    'cluster/(alert-sinks|backups|volume-replacements)',
+    'cluster/(alert-sinks|backups|floating-addresses|volume-replacements)',
     'cluster/(backup-schedule|disk-usage|ingress|service-usage|usage-history|volume-locations)',
     'containers/json',
     'logs|local-tasks',

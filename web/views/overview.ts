@@ -1,10 +1,10 @@
-import { FloatingAddresses } from './floating-addresses.ts';
 import { h } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { AutoscalingJson } from '../../shared/docker/api/extensions.ts';
 import { formatBinarySize } from '../../shared/docker/size.ts';
 import type { EventRow } from '../events.ts';
 import type { Cluster, NodeRow, ServiceRow } from '../model.ts';
+import { FloatingAddresses } from './floating-addresses.ts';
 import { List } from './list.ts';
 import { NodeList } from './node-list.ts';
 import { Panel, type ViewContext } from './parts.ts';

@@ -1,4 +1,3 @@
-import type { AddressFollower } from '../../network/floating/follower.ts';
 import { within } from '../../../shared/async/within.ts';
 import { type Clock, sleep } from '../../../shared/clock.ts';
 import { isShoalError, messageOf, ShoalError } from '../../../shared/errors.ts';
@@ -14,6 +13,7 @@ import type {
 import type { Network } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../shared/log.ts';
 import type { IdentityHolder, IdentitySource, TlsIdentity } from '../../../shared/pki/identity.ts';
+import type { AddressFollower } from '../../network/floating/follower.ts';
 import type { ClusterLinks } from '../../network/guests/cluster-links.ts';
 import type { DataPlane } from '../../network/model/types.ts';
 import type { MaintenanceFollower } from '../maintenance/follower.ts';

@@ -1,8 +1,8 @@
 // The nftables rules of a planned move on a local network.
 
 import { shortHash } from '../../../shared/text/short-hash.ts';
-import type { Order } from './order.ts';
 import type { Link } from './link.ts';
+import type { Order } from './order.ts';
 
 /** The rules stop matching after this time, even if shoald is gone. It exceeds LINGER_MS in native/address.c. */
 const TIMEOUT = '60s';

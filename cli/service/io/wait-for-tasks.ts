@@ -1,8 +1,8 @@
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
-import { readFloatingAddresses } from '../../engine/io/floating-addresses.ts';
 import type { ServiceJson, TaskJson } from '../../../shared/docker/api/swarm.ts';
 import { isEnded } from '../../../shared/model/replica/task.ts';
 import type { Engine } from '../../engine/io/engine.ts';
+import { readFloatingAddresses } from '../../engine/io/floating-addresses.ts';
 import { follow, type Operation } from '../../follow/io/follow.ts';
 import { printNote, reasonPrinter, warn } from '../../output/io/output.ts';
 import { type DatedTask, slotOf, stoppedSlots, taskLine } from '../replacements.ts';

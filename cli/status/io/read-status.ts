@@ -1,4 +1,3 @@
-import { readFloatingAddresses } from '../../engine/io/floating-addresses.ts';
 import type { GitSourceJson } from '../../../shared/docker/api/git.ts';
 import type { LocalTasksJson } from '../../../shared/docker/api/local-tasks.ts';
 import type { OperationJson } from '../../../shared/docker/api/operations.ts';
@@ -7,6 +6,7 @@ import type { NodeJson, ServiceJson, TaskJson } from '../../../shared/docker/api
 import { STACK_LABEL } from '../../../shared/labels/names.ts';
 import { stackPath } from '../../../shared/project/steps/release.ts';
 import { type Engine, EngineError } from '../../engine/io/engine.ts';
+import { readFloatingAddresses } from '../../engine/io/floating-addresses.ts';
 import {
   readHttpsPort,
   readImbalances,
@@ -84,16 +84,17 @@ async function readObjects(
   engine: Reader,
   isCurrent: boolean,
 ): Promise<Omit<StatusFacts, 'problems'>> {
-  const [nodes, services, operations, serverLoss, imbalances, git, floating, httpsPort] = await Promise.all([
-    engine.get<NodeJson[]>('/nodes'),
-    engine.get<ServiceJson[]>('/services?status=true'),
-    isCurrent ? engine.get<OperationJson[]>('/cluster/operations') : undefined,
-    isCurrent ? readServerLoss(engine) : undefined,
-    isCurrent ? readImbalances(engine) : undefined,
-    isCurrent ? engine.get<GitSourceJson[]>('/git') : undefined,
-    isCurrent ? readFloatingAddresses(engine) : undefined,
-    readHttpsPort(engine),
-  ]);
+  const [nodes, services, operations, serverLoss, imbalances, git, floating, httpsPort] =
+    await Promise.all([
+      engine.get<NodeJson[]>('/nodes'),
+      engine.get<ServiceJson[]>('/services?status=true'),
+      isCurrent ? engine.get<OperationJson[]>('/cluster/operations') : undefined,
+      isCurrent ? readServerLoss(engine) : undefined,
+      isCurrent ? readImbalances(engine) : undefined,
+      isCurrent ? engine.get<GitSourceJson[]>('/git') : undefined,
+      isCurrent ? readFloatingAddresses(engine) : undefined,
+      readHttpsPort(engine),
+    ]);
   const urlBase = { httpsPort, nodeAddress: readyAddress(nodes) };
   return { isCurrent, nodes, services, operations, serverLoss, imbalances, git, floating, urlBase };
 }

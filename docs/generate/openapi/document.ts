@@ -1,4 +1,3 @@
-import { FLOATING_ADDRESSES } from './floating-addresses.ts';
 import { dump } from 'js-yaml';
 import { OPERATOR_ROUTES, UNRESTRICTED_ROUTES } from '../../../agent/api/engine/permissions.ts';
 import { API_VERSION } from '../../../agent/api/engine/version.ts';
@@ -13,6 +12,7 @@ import { CLUSTER_VOLUMES } from './cluster-volumes.ts';
 import { DISK_USAGE } from './disk-usage.ts';
 import { DNS } from './dns.ts';
 import { DOCKER_ADDITIONS } from './docker-additions.ts';
+import { FLOATING_ADDRESSES } from './floating-addresses.ts';
 import { withDerivedSchemas } from './from-types.ts';
 import { GIT } from './git.ts';
 import { HOST } from './host.ts';

@@ -11,7 +11,10 @@ export const FLOATING_ADDRESSES: Section = {
       id: 'FloatingAddressList',
       summary: 'List the floating addresses and their holders',
       role: 'viewer',
-      responses: returns('The addresses, in the order in which they were added.', array(ref('FloatingAddress'))),
+      responses: returns(
+        'The addresses, in the order in which they were added.',
+        array(ref('FloatingAddress')),
+      ),
     },
     'POST /cluster/floating-addresses': {
       id: 'FloatingAddressAdd',

@@ -69,9 +69,7 @@ function moveRouted(status: AddressStatus, facts: Facts, route: Route): AddressS
   return {
     ...status,
     ...NO_HANDOVER,
-    ...(hasArrived
-      ? { holderId: nextId, nextId: '', generation: facts.generation }
-      : { nextId }),
+    ...(hasArrived ? { holderId: nextId, nextId: '', generation: facts.generation } : { nextId }),
   };
 }
 
@@ -110,7 +108,8 @@ function problemOf(
     const example = unfit.find(({ report }) => report?.obstacle) ?? unfit[0];
     // Nodes that have not reported on a new address yet can still take it.
     const isOpen = holder === undefined && unfit.length < standings.length;
-    if (example && !isOpen) return `no node can hold the address (${example.name}: ${example.fault})`;
+    if (example && !isOpen)
+      return `no node can hold the address (${example.name}: ${example.fault})`;
   }
   const rival = holder?.report?.rival;
   if (rival) return `another machine answers for the address (MAC address ${rival})`;

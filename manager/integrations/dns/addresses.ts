@@ -3,7 +3,12 @@
 import type { Clock } from '../../../shared/clock.ts';
 import type { DnsStatus } from '../../../shared/gen/shoal/v1/dns.ts';
 import { isPublic } from '../../../shared/model/network/public-address.ts';
-import { addressesOfNode, recordAddresses, servingNodes, workingNodes } from '../../model/routes/dns.ts';
+import {
+  addressesOfNode,
+  recordAddresses,
+  servingNodes,
+  workingNodes,
+} from '../../model/routes/dns.ts';
 import type { ReadView } from '../../store/types.ts';
 
 /** A node that has returned needs a moment to start its proxy, and can fail again. */
@@ -22,7 +27,13 @@ export function ownAddresses(view: ReadView, { published, withdrawn }: Addresses
   const nodes = [...view.all('node')];
   const advertised = nodes.map(({ status }) => status?.address ?? '').filter(isPublic);
   const floating = view.cluster()?.spec?.floating?.addresses.map(({ address }) => address) ?? [];
-  return [...published, ...withdrawn, ...floating, ...nodes.flatMap(addressesOfNode), ...advertised];
+  return [
+    ...published,
+    ...withdrawn,
+    ...floating,
+    ...nodes.flatMap(addressesOfNode),
+    ...advertised,
+  ];
 }
 
 /** The times are in memory, so a new leader starts every wait again. */

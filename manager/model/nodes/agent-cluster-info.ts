@@ -1,5 +1,4 @@
 import type { AssignedAddress } from '../../../shared/gen/shoal/v1/address.ts';
-import { assignedAddresses } from './assigned-addresses.ts';
 import type {
   HostUsers,
   ManagerPeer,
@@ -9,6 +8,7 @@ import { ImagePolicy, Node, NodeRole } from '../../../shared/gen/shoal/v1/object
 import { isOpen } from '../../../shared/maintenance/plan.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
+import { assignedAddresses } from './assigned-addresses.ts';
 import { sessionTiming } from './heartbeat.ts';
 import { awaitsAdmission } from './node-state.ts';
 import { isUnreachable, outwardOnlyNodes } from './outward-only.ts';

@@ -54,5 +54,7 @@ export function parseTsigKey(text: string): TsigKey | undefined {
 function textOf(view: Secrets, name: string, subject = 'DNS'): string {
   const data = secretData(view, name);
   if (data === undefined) throw notFound('secret', name);
-  return data.length > MAX_SECRET_BYTES ? '' : decodeText(data, `${subject}: the secret ${name}`).trim();
+  return data.length > MAX_SECRET_BYTES
+    ? ''
+    : decodeText(data, `${subject}: the secret ${name}`).trim();
 }

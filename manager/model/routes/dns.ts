@@ -2,9 +2,9 @@
 
 import type { DnsName, DnsSettings } from '../../../shared/gen/shoal/v1/dns.ts';
 import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
-import { isInSubnet, isPublic } from '../../../shared/model/network/public-address.ts';
 import { problemOf } from '../../../shared/model/http/dns-settings.ts';
 import { routesOfSpec } from '../../../shared/model/http/service-routes.ts';
+import { isInSubnet, isPublic } from '../../../shared/model/network/public-address.ts';
 import { publicAddressesOf } from '../../../shared/model/node/public-addresses.ts';
 import { ANY_ROUTE } from '../../store/route-keys.ts';
 import type { ReadView } from '../../store/types.ts';

@@ -12,7 +12,14 @@ import { isDrained } from '../nodes/node-state.ts';
 import { isUp, workingProxies } from './serving.ts';
 
 /** An address moves only to a node with a lower rank. */
-export const RANK = { fit: 0, drained: 1, restarting: 2, faulty: 3, rebooting: 4, unfit: 5 } as const;
+export const RANK = {
+  fit: 0,
+  drained: 1,
+  restarting: 2,
+  faulty: 3,
+  rebooting: 4,
+  unfit: 5,
+} as const;
 
 export type Standing = Readonly<{
   id: string;

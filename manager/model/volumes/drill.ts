@@ -1,6 +1,5 @@
 // The rules of a drill, which is a restored cluster that must not contact the systems of the original one.
 
-import { suspendedAddresses } from '../routes/floating-addresses.ts';
 import { driverServiceOf } from '../../../shared/csi/driver-labels.ts';
 import type { ClusterSpec, Mount, Task } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
@@ -10,6 +9,7 @@ import { isNodeLocal } from '../../../shared/model/network/node-local.ts';
 import { isClusterMount } from '../../../shared/model/volume/cluster-mounts.ts';
 import type { ReadView } from '../../store/types.ts';
 import { precondition } from '../errors.ts';
+import { suspendedAddresses } from '../routes/floating-addresses.ts';
 import { volumesOfSource } from './volumes.ts';
 
 /** File system types of local volumes that need no server. `none` is a bind mount. */

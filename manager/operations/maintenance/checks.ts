@@ -1,4 +1,3 @@
-import { addressWait } from '../../model/routes/floating-addresses.ts';
 import type { NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   type Node,
@@ -17,6 +16,7 @@ import { displayName } from '../../model/find.ts';
 import type { Presence } from '../../model/loop/presence.ts';
 import { meets, takesNewTasks } from '../../model/nodes/node-state.ts';
 import { dnsWait } from '../../model/routes/dns.ts';
+import { addressWait } from '../../model/routes/floating-addresses.ts';
 import { replicaTasks } from '../../model/services/replica-tasks.ts';
 import { isRestartHeld } from '../../model/services/restart-request.ts';
 import { tyingCopies } from '../../model/volumes/locations/volume-set.ts';

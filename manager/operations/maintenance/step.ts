@@ -1,4 +1,3 @@
-import { HANDOVER_MS } from '../../../shared/model/network/floating-address.ts';
 import { type MaintenancePlan, NodeMaintenance } from '../../../shared/gen/shoal/v1/maintenance.ts';
 import { type Node, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import {
@@ -11,6 +10,7 @@ import {
 } from '../../../shared/maintenance/plan.ts';
 import { isAwaiting, packageOf, skipReason } from '../../../shared/maintenance/selection.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
+import { HANDOVER_MS } from '../../../shared/model/network/floating-address.ts';
 import { joinHostPort } from '../../../shared/model/network/host-port.ts';
 import { peerAddress } from '../../../shared/model/network/mesh.ts';
 import { attemptOf, enter, withState } from '../../model/nodes/maintenance-plan.ts';
@@ -123,7 +123,10 @@ function startUpgrades(plan: MaintenancePlan, candidates: readonly Node[], facts
   });
   if (releasing.length > 0) {
     const unmarked = releasing.filter(({ node }) => !node.maintenance?.releasesAddresses);
-    return { ...blocked(plan, releasing, facts, HANDOVERS_MS), nodes: unmarked.map(({ marked }) => marked) };
+    return {
+      ...blocked(plan, releasing, facts, HANDOVERS_MS),
+      nodes: unmarked.map(({ marked }) => marked),
+    };
   }
   const start = (node: Node) =>
     withRecord(plan, node, 'installing', { readyTasks: checks.readyTasks(node) });

@@ -1,4 +1,3 @@
-import { addressWait } from '../../model/routes/floating-addresses.ts';
 import type { Caller } from '../../../shared/access/caller.ts';
 import { can } from '../../../shared/access/can.ts';
 import type { OperationKind } from '../../../shared/docker/api/operations.ts';
@@ -23,6 +22,7 @@ import { countTasks, isListed } from '../../api/control/reads/list.ts';
 import { listVolumeLocations } from '../../api/control/volumes/volume-locations.ts';
 import { displayName } from '../../model/find.ts';
 import { isDown, isDrained } from '../../model/nodes/node-state.ts';
+import { addressWait } from '../../model/routes/floating-addresses.ts';
 import { isRunning } from '../../model/services/releases.ts';
 import { openReplacements } from '../../model/volumes/replacements.ts';
 import { toStoreObject } from '../../store/tables.ts';

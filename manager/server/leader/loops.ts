@@ -1,5 +1,5 @@
-import { type AddressDeps, runAddresses } from '../../integrations/addresses/runner.ts';
 import type { Autoscaler } from '../../autoscaler/autoscaler.ts';
+import { type AddressDeps, runAddresses } from '../../integrations/addresses/runner.ts';
 import { type CertificateDeps, runCertificates } from '../../integrations/certificates/runner.ts';
 import { type DnsDeps, runDns } from '../../integrations/dns/runner.ts';
 import { type EventsDeps, runEvents } from '../../integrations/events/runner.ts';

@@ -1,4 +1,3 @@
-import { addressProviderOpener } from '../../integrations/addresses/io/open.ts';
 import { uncompressedArchive } from '../../../shared/backups/io/archive-compression.ts';
 import { sealBackup } from '../../../shared/backups/io/sealed-backup.ts';
 import { verifyBackup } from '../../../shared/backups/io/verify-backup.ts';
@@ -8,6 +7,7 @@ import { fileSystemTypeOf } from '../../../shared/io/file-systems.ts';
 import { systemClock as clock, systemRandom as random } from '../../../shared/io/system.ts';
 import { rootDigest } from '../../../shared/pki/io/x509.ts';
 import { resolve } from '../../../shared/process/open.ts';
+import { addressProviderOpener } from '../../integrations/addresses/io/open.ts';
 import { certificatePorts } from '../../integrations/certificates/io/ports.ts';
 import { dnsPorts } from '../../integrations/dns/io/open.ts';
 import { sinkOpener } from '../../integrations/events/io/sinks.ts';

@@ -1,4 +1,3 @@
-import { checkFloatingAddresses } from '../network/floating-address.ts';
 import { NS_PER_MS, NS_PER_SECOND } from '../../docker/units.ts';
 import { ShoalError } from '../../errors.ts';
 import { ClusterSpec, type ImagePolicy } from '../../gen/shoal/v1/objects.ts';
@@ -13,6 +12,7 @@ import { checkLogDriver } from '../logging/log-driver.ts';
 import { checkLogPatterns } from '../logging/log-patterns.ts';
 import { DEFAULT_RANGES } from '../network/address-ranges.ts';
 import { cidrsOverlap, formatCidr, parseCidr } from '../network/cidr.ts';
+import { checkFloatingAddresses } from '../network/floating-address.ts';
 import { checkHostPool } from './host-pool.ts';
 
 const HOUR_NS = 3600 * NS_PER_SECOND;

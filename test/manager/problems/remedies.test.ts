@@ -271,6 +271,7 @@ const REMEDIES: Record<ProblemKind, Scenario | Elsewhere> = {
   'certificate-failed': SERVER,
   'certificate-expiring': SERVER,
   'dns-failing': SERVER,
+  'address-failing': SERVER,
   'sink-failing': SERVER,
   'host-pool-failing': SERVER,
 };

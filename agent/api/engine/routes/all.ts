@@ -1,4 +1,3 @@
-import { floatingAddressRoutes } from './floating-addresses.ts';
 import { buildkitRoutes } from '../../buildkit/routes.ts';
 import type { Route } from '../../http/router.ts';
 import { ExecTable } from '../containers/exec-table.ts';
@@ -24,6 +23,7 @@ import { execRoutes } from './exec.ts';
 import { exportRoutes } from './export.ts';
 import { failureRoutes } from './failures.ts';
 import { fileRoutes } from './files.ts';
+import { floatingAddressRoutes } from './floating-addresses.ts';
 import { gitRoutes } from './git.ts';
 import { httpRouteRoutes } from './http-routes.ts';
 import { imageRoutes } from './images.ts';

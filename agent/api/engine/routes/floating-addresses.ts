@@ -54,7 +54,9 @@ export function floatingAddressRoutes(deps: Deps): Route[] {
 
 async function list(deps: Deps, call: Call): Promise<Reply> {
   const { spec, floating } = await readCluster(deps, call);
-  const ids = floating.flatMap(({ holderId, previousId }) => [holderId, previousId]).filter(Boolean);
+  const ids = floating
+    .flatMap(({ holderId, previousId }) => [holderId, previousId])
+    .filter(Boolean);
   const control = deps.access.control(call.caller, call.reads);
   const nodes = ids.length > 0 ? (await control.list('node', { ids }, call.signal)).objects : [];
   const nodeOf = (ID: string) => ({

@@ -1,4 +1,3 @@
-import { ownInterfaces } from '../../../network/floating/io/own-interfaces.ts';
 import { cpus, totalmem } from 'node:os';
 import { NANO_CPUS_PER_CPU } from '../../../../shared/docker/units.ts';
 import { type GenericResource, NodeDescription } from '../../../../shared/gen/shoal/v1/objects.ts';
@@ -9,6 +8,7 @@ import { RETIRED_CAPABILITIES } from '../../../../shared/version-gates/retired.t
 import { FEATURES } from '../../../../shared/version-gates/table.ts';
 import { ENGINE_VERSION } from '../../../api/engine/version.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';
+import { ownInterfaces } from '../../../network/floating/io/own-interfaces.ts';
 import { networkFeatures } from '../../../network/kernel/io/network-features.ts';
 import { VXLAN_OVERHEAD_BYTES } from '../../../network/model/encryption.ts';
 import { MESH_LINK } from '../../../network/model/names.ts';

@@ -1,4 +1,3 @@
-import { ownInterfaces } from '../../../network/floating/io/own-interfaces.ts';
 import { type Dirent, readdirSync, statSync } from 'node:fs';
 import type { HostInventory, Resources } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { Log } from '../../../../shared/log.ts';
@@ -11,6 +10,7 @@ import { canonicalHostAddress } from '../../../../shared/model/network/port-addr
 import { cdiDeviceNames } from '../../../containers/runtime/spec/cdi.ts';
 import { readCdiSpecs } from '../../../containers/runtime/spec/io/devices.ts';
 import { isOwnBridge } from '../../../network/bridge/names.ts';
+import { ownInterfaces } from '../../../network/floating/io/own-interfaces.ts';
 
 /** Maximum length of each list, because node descriptions are stored in the Raft log. */
 const MAX_ENTRIES = 512;

@@ -1,4 +1,3 @@
-import { openAddressFollower } from '../../../network/floating/io/open-follower.ts';
 import { aborted } from '../../../../shared/async/abort.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
 import { CSI_RELAY_PROTOCOL } from '../../../../shared/csi/io/relay-frames.ts';
@@ -41,6 +40,7 @@ import type { PeerSignature } from '../../../image/peers/types.ts';
 import type { ImageTrust } from '../../../image/trust/image-trust.ts';
 import { FailedLookups } from '../../../network/dns/failed-lookups.ts';
 import { PeerLookups } from '../../../network/dns/peer-lookups.ts';
+import { openAddressFollower } from '../../../network/floating/io/open-follower.ts';
 import { ListenerFollower } from '../../../network/host-listeners/follow.ts';
 import { hostCollisions, hostRoutes } from '../../../network/host-routes/io/host-routes.ts';
 import { enableTcpMtuProbing } from '../../../network/kernel/io/mtu-probing.ts';

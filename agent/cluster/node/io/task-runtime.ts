@@ -1,3 +1,4 @@
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf, ShoalError } from '../../../../shared/errors.ts';
 import type { TaskSamples } from '../../../../shared/gen/shoal/v1/autoscale.ts';
@@ -310,6 +311,8 @@ export async function removeTasks(parts: HostParts, record: NodeRecord): Promise
   const { watchdogDevice } = flags;
   const csi = new HostCsi({ ...offline, watchdogDevice, runtime: parts.runtime });
   try {
+    // The processes of floating addresses release them when their files disappear.
+    await rm(paths.addressRun, { recursive: true, force: true });
     await proxy.remove();
     await tasks.adopt();
     await removeTasksAndVolumes(

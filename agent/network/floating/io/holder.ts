@@ -110,7 +110,8 @@ export class Holder {
       return this.#setReport({ obstacle: `it is not a cloud server of ${provider}` });
     // A link that is down has no routes. The process reports that state, and its end, by itself.
     const known = link ?? this.#link;
-    if (known === undefined) return this.#fail('none of its links is in the network of the address');
+    if (known === undefined)
+      return this.#fail('none of its links is in the network of the address');
     if (this.#child === undefined || !sameValue(known, this.#link)) {
       this.#link = known;
       this.#start(known);
@@ -165,7 +166,9 @@ export class Holder {
     if (rules !== this.#rules) {
       if (this.#rules !== '') await removeRules(address);
       this.#rules = rules;
-      const { status, stderr } = rules ? await run('nft', ['-f', '-'], rules) : { status: 0, stderr: '' };
+      const { status, stderr } = rules
+        ? await run('nft', ['-f', '-'], rules)
+        : { status: 0, stderr: '' };
       if (status !== 0)
         this.#deps.log.warn('cannot keep the connections of a moving address', { address, stderr });
     }

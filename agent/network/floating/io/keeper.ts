@@ -9,7 +9,10 @@ import { Holder, type HolderDeps, release } from './holder.ts';
 export type KeeperDeps = Omit<HolderDeps, 'serverIdAt'> &
   Readonly<{ nodeId: string; directory: string }>;
 
-const VENDORS: Readonly<Record<string, string>> = { hetzner: 'Hetzner', digitalocean: 'DigitalOcean' };
+const VENDORS: Readonly<Record<string, string>> = {
+  hetzner: 'Hetzner',
+  digitalocean: 'DigitalOcean',
+};
 
 /** Keeps one `Holder` for each floating address. Calls must not overlap. */
 export class AddressKeeper {

@@ -18,5 +18,8 @@ function isFloatingIpv6({ address, cidr }: NetworkInterfaceInfo): boolean {
   return readFileSync('/proc/self/net/if_inet6', 'latin1')
     .split('\n')
     .map((line) => line.split(' '))
-    .some(([one, , , , flags = '0']) => one === hex && (Number.parseInt(flags, 16) & FLOATING_FLAGS) === FLOATING_FLAGS);
+    .some(
+      ([one, , , , flags = '0']) =>
+        one === hex && (Number.parseInt(flags, 16) & FLOATING_FLAGS) === FLOATING_FLAGS,
+    );
 }

@@ -1,4 +1,3 @@
-import { suspendedAddresses } from '../../../model/routes/floating-addresses.ts';
 import {
   BackupStatus,
   type Cluster,
@@ -8,6 +7,7 @@ import {
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { StoreAction } from '../../../../shared/gen/shoal/v1/store.ts';
 import type { ManagerStart } from '../../../../shared/process/manager-start.ts';
+import { suspendedAddresses } from '../../../model/routes/floating-addresses.ts';
 import { pauseRestoredSources } from '../../../model/services/git-sources.ts';
 import { interruptReleases } from '../../../model/services/releases.ts';
 import { createAction, updateAction } from '../../../store/tables.ts';
@@ -59,7 +59,8 @@ function clusterActions(view: ReadView): StoreAction[] {
     const paused = { ...spec, dns: { ...spec.dns, suspended: true } };
     return [updateAction('cluster', { ...restored, dns, spec: paused })];
   }
-  if (suspended === undefined && !spec?.floating && cluster.volumeReplacements.length === 0) return [];
+  if (suspended === undefined && !spec?.floating && cluster.volumeReplacements.length === 0)
+    return [];
   return [updateAction('cluster', { ...restored, spec })];
 }
 

@@ -1,4 +1,3 @@
-import { checkAddressUse } from './floating-addresses.ts';
 import { ShoalError } from '../../../../shared/errors.ts';
 import type { ClusterInfo, UpdateClusterRequest } from '../../../../shared/gen/shoal/v1/control.ts';
 import {
@@ -27,6 +26,7 @@ import type { ControlDeps } from '../deps.ts';
 import { checkEabSecret } from '../ingress/certificates.ts';
 import { checkProxySettings } from '../ingress/routes.ts';
 import { redactCluster } from '../reads/redact.ts';
+import { checkAddressUse } from './floating-addresses.ts';
 import { checkMeshSwitch } from './mesh-switch.ts';
 import { nextSigning } from './signing.ts';
 

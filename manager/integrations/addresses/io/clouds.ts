@@ -1,9 +1,9 @@
 // The floating addresses of Hetzner Cloud and the reserved addresses of DigitalOcean.
 
-import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import { type Clock, sleep } from '../../../../shared/clock.ts';
 import { asObject, asString, type JsonFields } from '../../../../shared/json/fields.ts';
 import { isInSubnet } from '../../../../shared/model/network/public-address.ts';
+import { isOutsideError } from '../../../../shared/reasons/outside.ts';
 import { ApiError, type ApiTarget, jsonApi, listIn, readPages } from '../../dns/io/json-api.ts';
 import type { AddressProvider } from '../provider.ts';
 
@@ -68,7 +68,8 @@ export function digitalOceanAddress(address: string, api: ApiTarget): AddressPro
       const action = await perform(api.clock, signal, {
         start: () =>
           call('POST', `${path}/actions`, { type: 'assign', droplet_id: Number(id) }, signal),
-        isBusy: ({ status, message }) => status === 422 && isOutsideError('digitalocean-busy', message),
+        isBusy: ({ status, message }) =>
+          status === 422 && isOutsideError('digitalocean-busy', message),
         read: isIpv6
           ? readAddress
           : (actionId) => call('GET', `${path}/actions/${actionId}`, undefined, signal),

@@ -80,6 +80,7 @@ async function createHost(running?: ProxyBinding) {
         get isBusy() {
           return host.isBusy;
         },
+        closeConnections: () => undefined,
         apply: async (update) => {
           await host.blocker;
           if (host.error !== undefined) throw host.error;
