@@ -80,7 +80,8 @@ export const KEYWORDS: Readonly<Record<string, string>> = {
   'guides/dns.md#a-site-behind-cloudflare':
     'Cloudflare SSL mode, orange cloud, CDN, Flexible, Full strict',
   'guides/dns.md#cloudflare-tunnel': 'cloudflared, no public IP, CGNAT',
-  'guides/dns.md#floating-ip-addresses-and-keepalived': 'VIP, MetalLB, kube-vip, failover IP',
+  'guides/floating-address.md':
+    'VIP, virtual IP, keepalived, VRRP, reserved IP, MetalLB, kube-vip, failover IP',
   'guides/environments.md': 'dev, test, prod, multiple environments, destinations',
   'guides/environments.md#copy-productions-data-to-staging': 'clone or duplicate a database',
   'guides/firewalls.md': 'iptables, security group, harden',

@@ -23,6 +23,7 @@ jobs:
           - npm run sim -- --from "$SEED" --seeds 600 --operations
           - npm run sim:overload -- --from "$SEED" --seeds 2000
           - npm run sim:replication -- --from "$SEED" --seeds 1000
+          - SHOAL_TEST_SEED=$SEED SHOAL_TEST_CASES=2000 npx ava test/manager/integrations/addresses/holders.sim.test.ts
           - npm run chaos -- --seed "$SEED" --minutes 30
           - npm run chaos -- --seed "$SEED" --minutes 30 --operations
           - npm run chores -- --from "$SEED" --seeds 30

@@ -577,6 +577,10 @@ export const SAMPLES: Readonly<Record<string, readonly Sample[]>> = {
   ],
   // The terms are not accepted, so the managers do not connect to the directory.
   'POST /cluster/addresses': [{ body: { AdvertiseAddr: '10.0.0.2', Managers: { a: '10.0.0.1' } } }],
+  // The provider is a program that no manager has, so nothing is announced or contacted.
+  'POST /cluster/floating-addresses': [
+    { body: { Address: pinned('192.0.2.1'), Provider: pinned('program') } },
+  ],
   'POST /cluster/dns': [
     {
       body: { Provider: 'program', Zones: ['example.com'], TTL: 60, Delegated: ['*.example.com'] },

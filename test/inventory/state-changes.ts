@@ -254,8 +254,11 @@ export const OTHERS: Readonly<Record<string, readonly string[]>> = {
     POST /secrets/{id}/blob, DELETE /secrets/{id}, POST /configs/create, POST /configs/{id}/update,
     DELETE /configs/{id}, POST /networks/create, POST /networks/prune, DELETE /networks/{id},
     POST /networks/{id}/connect, POST /networks/{id}/disconnect`),
-  'change routes, certificates, DNS or alerts': list(`route ls, route logs, route proxy inspect,
+  'change routes, certificates, DNS, addresses or alerts':
+    list(`route ls, route logs, route proxy inspect,
     route proxy update, cert ls, cert renew, cert ca, cert acme, dns enable, dns ls, dns adopt,
+    address add, address ls, address rm, POST /cluster/floating-addresses,
+    DELETE /cluster/floating-addresses/{address},
     dns resume, dns disable, alert ls, alert sink add, alert sink ls, alert sink test,
     alert sink rm, POST /cluster/ingress, POST /cluster/ingress/acme, DELETE /cluster/ingress/acme,
     POST /cluster/ingress/certificates/{host}/renew, POST /cluster/dns, DELETE /cluster/dns,

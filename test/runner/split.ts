@@ -13,6 +13,8 @@ export const NIGHTLY = [
   'test/e2e/upgrade-plan-shop.test.ts',
   // upgrade-plan.test.ts, the reboots in dns.test.ts, and the simulations of the plans.
   'test/e2e/maintenance.test.ts',
+  // address.test.ts, test/agent/network/floating, and the plans in test/manager/operations/maintenance.
+  'test/e2e/address-maintenance.test.ts',
   // shop.test.ts, the idle connection in upgrade.test.ts, and test/agent/network/{connections,paths}.
   'test/e2e/connections.test.ts',
   // failures.test.ts, data.test.ts and the simulations.
@@ -69,10 +71,10 @@ export const SHORT = [
 
 /** Files that measure CPU usage, or saturate the CPU while they count failed requests. Only one of them runs at a time. */
 export const ALONE =
-  'test/e2e/{autoscale,chaos,connections,load,maintenance,releases,smoke,starved,upgrade-plan*}.test.ts';
+  'test/e2e/{address-maintenance,autoscale,chaos,connections,load,maintenance,releases,smoke,starved,upgrade-plan*}.test.ts';
 
 /** Files that count failed requests or missed heartbeats, but mostly wait. Two of them run at a time. */
-export const PAIRS = 'test/e2e/{dns,drain,failures,http-routes,trust}.test.ts';
+export const PAIRS = 'test/e2e/{address,dns,drain,failures,http-routes,trust}.test.ts';
 
 /** Files that start first, in this order, so that a suite does not end with one slow file running alone. */
 export const SLOWEST = [

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # npm run test:vm [-- SUITE... SCRIPT...]
 # Runs the given scripts on the given Debian releases. By default, runs host, controllers, memory, firewalls and package on Debian 12
-# and 13, and git, differential, provision, replicated and site on Debian 13. The suite "ubuntu" is Debian 13 with Ubuntu's kernel settings
+# and 13, and git, differential, address, provision, replicated and site on Debian 13. The suite "ubuntu" is Debian 13 with Ubuntu's kernel settings
 # and no-new-privileges, and runs host, memory, firewalls and confinement.
 # readme, maintenance and memory-pressure take much longer, and run only if they are named. The last line is "N passed, N failed".
 set -uo pipefail
@@ -10,12 +10,12 @@ suites=() scripts=()
 for word in "$@"; do
   case $word in
   bookworm | trixie | sid | ubuntu) suites+=("$word") ;;
-  host | confinement | controllers | memory | firewalls | package | git | differential | provision | readme | maintenance | replicated | site | memory-pressure) scripts+=("$word") ;;
-  *) echo "test:vm: unknown \"$word\": use bookworm, trixie, sid or ubuntu, and host, confinement, controllers, memory, firewalls, package, git, differential, provision, readme, maintenance, replicated, site or memory-pressure" >&2; exit 2 ;;
+  host | confinement | controllers | memory | firewalls | package | git | differential | address | provision | readme | maintenance | replicated | site | memory-pressure) scripts+=("$word") ;;
+  *) echo "test:vm: unknown \"$word\": use bookworm, trixie, sid or ubuntu, and host, confinement, controllers, memory, firewalls, package, git, differential, address, provision, readme, maintenance, replicated, site or memory-pressure" >&2; exit 2 ;;
   esac
 done
 [ ${#suites[@]} -gt 0 ] || suites=(bookworm ubuntu trixie)
-[ ${#scripts[@]} -gt 0 ] || scripts=(host confinement controllers memory firewalls package git differential provision replicated site)
+[ ${#scripts[@]} -gt 0 ] || scripts=(host confinement controllers memory firewalls package git differential address provision replicated site)
 bash deploy/setup.sh || exit 1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -43,12 +43,12 @@ scenario() { # scenario SUITE DIRECTORY ARGUMENT...
 for suite in "${suites[@]}"; do
   for script in "${scripts[@]}"; do
     # The long scripts only run on the last release.
-    case $script in git | differential | provision | readme | maintenance | replicated | site | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
+    case $script in git | differential | address | provision | readme | maintenance | replicated | site | memory-pressure) [ "$suite" = "${suites[-1]}" ] || continue ;; esac
     case $suite:$script in ubuntu:host | ubuntu:memory | ubuntu:firewalls | ubuntu:confinement) ;; ubuntu:* | *:confinement) continue ;; esac
     inputs=() options=${VM_APPEND:-}
     [ "$suite" != ubuntu ] || options+=' shoal.ubuntu'
     case $script in
-    provision | readme | maintenance | site)
+    address | provision | readme | maintenance | site)
       scenario "$suite" "$script"
       continue ;;
     replicated)

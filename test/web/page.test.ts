@@ -8,6 +8,7 @@ import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
 import { Engine } from '../../cli/engine/io/engine.ts';
 import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
+import { AddressStatus } from '../../shared/gen/shoal/v1/address.ts';
 import { RouteCertificate, TaskState } from '../../shared/gen/shoal/v1/objects.ts';
 import { sourceWith } from '../../shared/project/edit/source.ts';
 import { changeObject, removeStack } from '../../shared/project/steps/apply.ts';
@@ -92,6 +93,29 @@ test.serial(
     t.false(page.url().includes('token'));
   },
 );
+
+test.serial('the overview shows the holder of a floating address, and a failed move', async (t) => {
+  const { host, engine, page } = t.context;
+  const [address, [node]] = ['203.0.113.10', host.store.all('node')];
+  await engine.post('/cluster/floating-addresses', { Address: address });
+  const status = {
+    address,
+    holderId: node?.id ?? '',
+    isActive: true,
+    problem: 'the router is busy',
+  };
+  const cluster = host.store.cluster();
+  if (cluster)
+    await host.writer.write([
+      updateAction('cluster', { ...cluster, floating: [AddressStatus.fromPartial(status)] }),
+    ]);
+  const list = page.getByRole('list', { name: 'floating addresses' });
+  await list.waitFor();
+  await list.getByText(`The address ${address} is on h1: the router is busy.`).waitFor();
+  await engine.remove(`/cluster/floating-addresses/${address}`);
+  await list.waitFor({ state: 'detached' });
+  t.pass();
+});
 
 test.serial('a service is usable by keyboard, and changes require confirmation', async (t) => {
   const { host, page, complaints } = t.context;

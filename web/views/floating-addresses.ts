@@ -23,7 +23,7 @@ export function FloatingAddresses() {
         h(
           'li',
           { key: one.Address },
-          h(StatusDot, { level: one.Problem !== '' ? 'bad' : one.Holder ? 'good' : 'busy' }),
+          h(StatusDot, { level: one.Problem !== '' ? 'bad' : one.Holder ? 'ok' : 'busy' }),
           h('div', null, floatingAddressText(one)),
         ),
       ),

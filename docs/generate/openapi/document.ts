@@ -74,6 +74,7 @@ See docs/guides/access.md.
 
 /** Descriptions of path parameters, by the end of the path up to the parameter. */
 const PATH_PARAMETERS: Readonly<Record<string, string>> = {
+  'addresses/{address}': 'The floating IP address.',
   'configs/{id}': 'ID or name of the config.',
   'containers/{id}': 'ID or name of the container.',
   'exec/{id}': 'ID of the exec instance.',

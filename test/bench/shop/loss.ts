@@ -1,9 +1,12 @@
 // The loss of a host, as the shop's visitors experience it.
+
 import type { Host } from '../../e2e/support/cluster.ts';
 import type { Layout } from '../../examples/shop/stack.ts';
+import type { Visitors } from '../../examples/shop/visitors.ts';
 import { failuresText, hasFailed, recoveryMs } from '../../examples/shop/visits.ts';
 import { settle } from '../compare/machine.ts';
 import type { Session } from '../compare/session.ts';
+import { addAddress, moveAddress } from './address.ts';
 import { duringFault } from './faults.ts';
 import { type Options, type Result, runsOf, type Scenario } from './scenario.ts';
 import { HOLD_MS, type Roles, replacedAtMs, rolesOf, Shop } from './shop.ts';
@@ -48,7 +51,8 @@ export const loss: Scenario = {
     );
     let shop: Shop | undefined;
     let isStuck = false;
-    for (const { fault, victim } of runsOf(cases, options)) {
+    const address = options.hasAddress ? await addAddress(session) : undefined;
+    for (const [run, { fault, victim }] of runsOf(cases, options).entries()) {
       const { isLeader, layout: layoutOf } = VICTIMS[victim] as Victim;
       const roles = rolesOf(session, await (isLeader ? leaderOf(session) : session.follower()));
       shop ??= await Shop.open(session, options, layoutOf(roles));
@@ -57,10 +61,23 @@ export const loss: Scenario = {
       // The previous run has left hanging connections, and maybe row locks.
       if (isStuck) await Promise.all(['db', 'api', 'worker'].map(shop.stack.restart, shop.stack));
       if (isStuck) await shop.stack.arrange(layout);
+      const isHolder = address !== undefined && run % 2 === 0;
+      if (address) await moveAddress(session, address, isHolder ? roles.victim : roles.other);
       await settle();
-      const result = await measure(session, shop, roles, Object.keys(layout), fault, options);
+      await using visitors = await shop.visitors(
+        address ? [{ address }] : [roles.data, roles.other],
+      );
+      const result = await measure(
+        session,
+        shop,
+        visitors,
+        roles.victim,
+        Object.keys(layout),
+        fault,
+        options,
+      );
       isStuck = !Object.values(result.figures).every(Number.isFinite);
-      yield { ...result, name: `${fault} ${victim}` };
+      yield { ...result, name: `${fault} ${victim}${isHolder ? ', holder' : ''}` };
     }
   },
 };
@@ -80,12 +97,12 @@ async function leaderOf({ cluster, manager }: Session): Promise<Host> {
 async function measure(
   session: Session,
   shop: Shop,
-  { data, victim, other }: Roles,
+  visitors: Visitors,
+  victim: Host,
   services: readonly string[],
   fault: string,
   { limitMs }: Options,
 ): Promise<Omit<Result, 'name'>> {
-  await using visitors = await shop.visitors([data, other]);
   return await duringFault(session, fault, victim, async (faultAtMs) => {
     const limitAtMs = faultAtMs + limitMs;
     const replacedMs = (await replacedAtMs(shop.stack, victim, services, limitAtMs)) - faultAtMs;

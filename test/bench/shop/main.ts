@@ -6,6 +6,7 @@ import { messageOf } from '../../../shared/errors.ts';
 import { HEARTBEAT_CHANGE_MS } from '../compare/failures.ts';
 import type { System } from '../compare/session.ts';
 import { start, systemsOf } from '../compare/systems.ts';
+import { browser } from './browser.ts';
 import { burst } from './burst.ts';
 import { drain, STARTS, update } from './changes.ts';
 import { calls } from './clients/calls.ts';
@@ -20,6 +21,7 @@ import { uploads } from './uploads.ts';
 
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   loss,
+  browser,
   update,
   drain,
   clients,
@@ -47,6 +49,7 @@ function readArguments() {
       series: { type: 'string' },
       heartbeat: { type: 'string' },
       'no-mesh': { type: 'boolean', default: false },
+      'no-address': { type: 'boolean', default: false },
     },
   });
   const list = (flag: 'only' | 'faults' | 'victims' | 'start' | 'slow', table: object = {}) => {
@@ -66,6 +69,7 @@ function readArguments() {
     runs: values.runs === undefined ? undefined : count('runs'),
     limitMs: count('limit') * 1_000,
     rate: count('rate'),
+    hasAddress: !values['no-address'],
     series: values.series,
   };
   const scenarios = list('only', SCENARIOS);

@@ -10,6 +10,8 @@ export type Options = Readonly<{
   runs: number | undefined;
   limitMs: number;
   rate: number;
+  /** Whether the visitors of `loss` arrive at a floating address, if the system has such addresses. */
+  hasAddress: boolean;
   /** The file to which `timeline` writes its recording. */
   series: string | undefined;
 }>;

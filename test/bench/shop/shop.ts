@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { BOUNDS, type Host } from '../../e2e/support/cluster.ts';
 import { deployShop, loadImages, type Overrides, SHOP_IMAGES } from '../../examples/shop/deploy.ts';
 import { type Layout, Stack } from '../../examples/shop/stack.ts';
-import { Visitors } from '../../examples/shop/visitors.ts';
+import { type Load, Visitors } from '../../examples/shop/visitors.ts';
 import { failuresText } from '../../examples/shop/visits.ts';
 import type { Session } from '../compare/session.ts';
 import type { Options } from './scenario.ts';
@@ -85,7 +85,7 @@ export class Shop {
   }
 
   /** Starts visitors, and returns them once all paths work. */
-  async visitors(hosts: readonly Host[]): Promise<Visitors> {
+  async visitors(hosts: Load['hosts']): Promise<Visitors> {
     const protocol = this.#isSwarm ? 'http' : 'https';
     const visitors = new Visitors({ hosts, protocol, rate: this.#options.rate });
     if (await visitors.work(WARM_UP_MS, performance.now() + WARM_UP_LIMIT_MS)) return visitors;

@@ -408,6 +408,22 @@ export const SCENARIOS: readonly Scenario[] = [
   ),
   ...['dns enable --ttl 5s', 'dns adopt shop.test', 'dns resume'].map(dnsChange),
   {
+    line: 'address add 203.0.113.10',
+    script() {
+      let isAdded = false;
+      const hasFinished = thirdTime();
+      const entry = { Address: '203.0.113.10', Provider: '', Secret: '', Problem: '' };
+      return (call) => {
+        if (!call.includes('/cluster/floating-addresses')) return undefined;
+        if (call.startsWith('POST')) isAdded = true;
+        if (!isAdded || !call.startsWith('GET')) return [];
+        const held = { State: 'active', Holder: { ID: 'n1', Hostname: 'h1' } };
+        return [{ ...entry, ...(hasFinished() ? held : { State: 'pending' }) }];
+      };
+    },
+    isDone: shows('GET /cluster/floating-addresses', /"State":"active"/),
+  },
+  {
     line: 'cluster update --no-mesh',
     script() {
       const hasFinished = thirdTime();

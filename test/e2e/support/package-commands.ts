@@ -132,6 +132,9 @@ export const COMMAND_RUNS: readonly (readonly [line: string, output: RegExp, out
     ['dns adopt missing.example.com', /no route has the host name/, 'is rejected'],
     ['dns resume', /DNS records are disabled/, 'is rejected'],
     ['dns disable', /no longer changes DNS records/],
+    ['address add 127.0.0.2', /cannot be a floating address/, 'is rejected'],
+    ['address ls', /^ADDRESS/],
+    ['address rm 192.0.2.1', /not found/, 'is rejected'],
 
     ['volume create --detach --driver absent.csi.test --type mount files', /files/],
     ['volume inspect files', /absent\.csi\.test/],

@@ -270,6 +270,7 @@ export const NOT_RUN: Readonly<Record<string, readonly string[]>> = {
     'dns',
     'lost-server',
   ],
+  'address.test.ts runs its commands with other arguments': ['floating-address'],
   "The page needs the reader's workers, which job-libraries.real.test.ts provides": ['job-queues'],
   "The page needs the reader's API, and http-routes.test.ts deploys such a file": [
     'internal-routes',

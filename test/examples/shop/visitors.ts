@@ -14,9 +14,11 @@ const PATIENCE_MS = 2_000;
 const IDLE_MS = 4_000;
 const POLL_MS = 100;
 
+type Target = Pick<Host, 'address'>;
+
 export type Load = Readonly<{
   /** The hosts to which the visitors connect in turn. */
-  hosts: readonly Host[];
+  hosts: readonly Target[];
   protocol: 'http' | 'https';
   /** Visits per second to each path. */
   rate: number;
@@ -70,7 +72,7 @@ export class Visitors implements AsyncDisposable {
     const paths = Object.entries(PATHS);
     const startMs = performance.now();
     for (let turn = 0; !this.#isStopped; turn++) {
-      const host = hosts[turn % hosts.length] as Host;
+      const host = hosts[turn % hosts.length] as Target;
       for (const [path, follow] of paths) {
         const done = this.#record(path, () => follow(this.#send.bind(this, host), turn));
         this.#open.add(done);
@@ -91,7 +93,7 @@ export class Visitors implements AsyncDisposable {
     this.visits[index] = { ...visit, ...failure, endedAtMs: performance.now() };
   }
 
-  async #send({ address }: Host, path: string, body?: string | object): Promise<string> {
+  async #send({ address }: Target, path: string, body?: string | object): Promise<string> {
     const signal = AbortSignal.timeout(PATIENCE_MS);
     const isJson = typeof body === 'object';
     const options = {

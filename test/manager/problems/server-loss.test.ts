@@ -89,6 +89,8 @@ const LARGE = { more: { resources: { reservations: { memoryBytes: 600 * MIB } } 
 const member = (name: string, node: string) =>
   service(name, node, { ...data(name), labels: { [AVAILABILITY_GROUP_LABEL]: 'kv' } });
 
+const FLOATING = '203.0.113.10';
+
 type State = Partial<{
   managers: string;
   down: string;
@@ -99,6 +101,8 @@ type State = Partial<{
   holders: string;
   /** The nodes with a public address. */
   published: string;
+  /** The nodes that can hold the floating address. */
+  fit: string;
   /** The nodes that can replicate volumes. */
   prepared: string;
   /** The node whose disk is under pressure. */
@@ -160,6 +164,7 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
             contents: { storage: [...(storage[id] ?? [])] },
             peers: { lookups },
           }),
+          ...(state.fit?.includes(id) && { floating: { addresses: [{ address: FLOATING }] } }),
           ...(state.remote && { fileServers: { paths: state.remote } }),
           images: { unpublished: holders.includes(id) ? [IMAGE] : [] },
         },
@@ -220,6 +225,11 @@ const keeping = (host: string) => ({
   spec: { dns: { provider: 'program' } },
   dns: { names: [{ host, origin: 'created' }] },
 });
+const floating = (status = {}, more: { spec?: object } = {}) => ({
+  ...more,
+  spec: { ...more.spec, floating: { addresses: [{ address: FLOATING }] } },
+  floating: [{ address: FLOATING, holderId: 'c', isActive: true, isClaimed: true, ...status }],
+});
 const onEach = (options?: Options) => [...'abc'].map((id) => service(`on${id}`, id, options));
 const HOST_PORT = {
   ports: [{ publishMode: 'host', publishedPort: 80, targetPort: 80, protocol: 'tcp' }],
@@ -249,7 +259,7 @@ const SURVIVES =
 // biome-ignore format: one row per line
 const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegExp, state?: State])[] = [
   ['a stateless service', [service('web', 'a')], SURVIVES],
-  ['a route without DNS records', [service('web', 'ab', { labels: { 'shoal.http.host': 'shop.test' } })], /survives.*\n.*shoal dns enable/],
+  ['a route without DNS records', [service('web', 'ab', { labels: { 'shoal.http.host': 'shop.test' } })], /survives.*\n.*shoal address add/],
   ['two local volumes', [service('db', 'a', data('pg')), service('web', 'b', data('files'))], /^Losing a would stop db, and lose data that has no backup \(pg\)\.\nLosing b .*\(files\)\.\n.*x-replicate: true/],
   ['a replicated volume', [service('db', 'a', data('safe', 'replicated'))], SURVIVES],
   ['a replicated volume with one current copy', [service('db', 'b', data('degraded', 'replicated'))], /^Losing b would stop db.*\n.*lacks its second copy$/],
@@ -321,7 +331,12 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['a built image on one server', [service('web', 'a')], /^Losing a would stop web, .*\n.*has the image of web/, { holders: 'a' }],
   ['a built image on two servers', [service('web', 'a')], SURVIVES, { holders: 'ab' }],
   ['one proxy', [service('web', 'ab', ROUTED)], /^Losing c would stop web, .*\n.*run the proxy on more nodes/, { cluster: { spec: { httpIngress: { constraints: ['node.id==c'] } } } }],
-  ['a host name that Shoal keeps', [service('web', 'ab', ROUTED)], SURVIVES, { cluster: keeping('shop.test') }],
+  ['a host name that Shoal keeps', [service('web', 'ab', ROUTED)], /survives.*\n.*shoal address add/, { cluster: keeping('shop.test') }],
+  ['a floating address', [service('web', 'ab', ROUTED)], SURVIVES, { cluster: floating(), fit: 'abc' }],
+  ['a floating address in the records of one public node', [service('web', 'ab', ROUTED)], SURVIVES, { cluster: floating({}, keeping('shop.test')), fit: 'abc', published: 'c' }],
+  ['a floating address that only its holder can hold', [service('web', 'ab', ROUTED)], /^Losing c would stop web, .*\n.*can hold the floating address/, { cluster: floating(), fit: 'c' }],
+  ['a floating address that fails', [service('web', 'ab', ROUTED)], /^It is unknown .*203.0.113.10 may not move/, { cluster: floating({ problem: 'no token' }), fit: 'abc' }],
+  ['a floating address without visitors', [service('web', 'ab')], SURVIVES, { cluster: floating(), fit: 'c' }],
   ['a host name that Shoal does not keep', [service('web', 'ab', ROUTED)], /^It is unknown .*records of shop.test/, { cluster: keeping('other.test') }],
   ['records with one address', [service('web', 'ab', ROUTED)], /^Losing c would stop web, .*\n.*only one server$/, { cluster: keeping('shop.test'), published: 'c' }],
   ['peaks that fit', onEach(), SURVIVES, { size: [400, 450] }],

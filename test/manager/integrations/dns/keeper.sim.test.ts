@@ -1,6 +1,8 @@
 // The leader's DNS loop with a provider and DNS servers in memory.
+
 import test, { type ExecutionContext } from 'ava';
 import { dnsWait, failingNames } from '../../../../manager/model/routes/dns.ts';
+import { AddressStatus, FloatingAddress } from '../../../../shared/gen/shoal/v1/address.ts';
 import {
   MeshMember,
   MeshPhase,
@@ -212,4 +214,27 @@ test('a node that fails again returns later each time', async (t) => {
     await the.run(4);
     t.deepEqual(the.zone.of(SHOP), ALL);
   }
+});
+
+test('a floating address replaces the nodes in the records once it works, unless it is private', async (t) => {
+  const the = await published(t);
+  const float = async (address: string, isClaimed: boolean) => {
+    await the.changeSpec({ floating: { addresses: [FloatingAddress.fromPartial({ address })] } });
+    await the.changeCluster(() => ({
+      floating: [AddressStatus.fromPartial({ address, isClaimed })],
+    }));
+    await the.run(15);
+    return the.zone.of(SHOP);
+  };
+  t.deepEqual(await float('203.0.113.10', false), ALL);
+  t.deepEqual(await float('192.168.0.10', true), ALL);
+  t.deepEqual(await float('2001:db8::10', true), ['2001:db8::10', ...ALL]);
+  t.deepEqual(await float('203.0.113.10', true), ['203.0.113.10']);
+  await the.setUp('n2', false);
+  await the.run(5);
+  t.deepEqual(the.zone.of(SHOP), ['203.0.113.10']);
+  await the.changeSpec({ floating: undefined });
+  await the.run(15);
+  t.deepEqual(the.zone.of(SHOP), [ONE, THREE]);
+  t.like(the.name(), { problem: '' });
 });

@@ -5,6 +5,7 @@ import { abandonActions } from '../../../../manager/operations/maintenance/actio
 import { checksOf } from '../../../../manager/operations/maintenance/checks.ts';
 import { planStopped } from '../../../../manager/problems/cluster.ts';
 import { updateAction } from '../../../../manager/store/tables.ts';
+import { AddressReport, FloatingAddress } from '../../../../shared/gen/shoal/v1/address.ts';
 import { NodeMaintenance } from '../../../../shared/gen/shoal/v1/maintenance.ts';
 import {
   type Cluster,
@@ -14,6 +15,7 @@ import {
   TaskState,
 } from '../../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, isOpen } from '../../../../shared/maintenance/plan.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { SHOAL_VERSION } from '../../../../shared/version.ts';
 import {
   Client,
@@ -432,3 +434,41 @@ test('a preview lists the services that a reboot interrupts, and stores nothing'
   t.like(previews, [{ nodeId: db.host.id, interruptions: [interruption] }]);
   t.is(world.store.cluster()?.maintenance, undefined);
 });
+
+for (const [kind, phase] of [
+  ['upgrade', 'installing'],
+  ['reboot', 'stopping'],
+] as const) {
+  test(`the ${kind} of a node waits until its floating address has moved`, async (t) => {
+    const { world, client, node, rest } = await start(1, 2);
+    const address = '203.0.113.10';
+    const status = () => world.store.cluster()?.floating[0];
+    const obey = () => {
+      const report = AddressReport.fromPartial({
+        address,
+        generation: status()?.generation ?? 0,
+        isHeld: true,
+      });
+      for (const host of world.hosts.slice(1))
+        if (!sameValue(host.description.floating?.addresses, [report]))
+          host.describe({ floating: { addresses: [report] } });
+    };
+    await client.updateCluster({
+      floating: { addresses: [FloatingAddress.fromPartial({ address })] },
+    });
+    await world.until('a holder', () => {
+      obey();
+      return status()?.isActive === true;
+    });
+    const holder = world.host(status()?.holderId ?? '');
+    await client.startPlan(kind, { nodeIds: [holder.id] });
+    await world.until(`the phase ${phase}`, () => {
+      obey();
+      return node(holder).maintenance?.phase === phase;
+    });
+    t.not(status()?.holderId, holder.id);
+    t.like(status(), { isActive: true, previousId: '' });
+    await rest();
+    t.is(client.plan?.state, 'completed');
+  });
+}

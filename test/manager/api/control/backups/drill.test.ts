@@ -33,6 +33,7 @@ const OUTBOUND = {
   acme: { directory: 'https://ca.example/acme', termsAccepted: true },
   externalCas: [{ protocol: 'cfssl', url: 'https://ca.example/sign' }],
   hostPool: { max: 3 },
+  floating: { addresses: [{ address: '203.0.113.10' }] },
   backupSchedule: { target: '/backups', schedule: '@daily', passphraseSecret: 'key' },
   httpIngress: {
     accessLog: true,
@@ -61,6 +62,7 @@ async function restored(isDrill: boolean, store = new Store()) {
         spec: { ...DEFAULT_CLUSTER_SPEC, ...OUTBOUND },
         rootCa: { certificatePem: 'root', rotation: { certificatePem: 'next' } },
         hostPool: {},
+        floating: [{ address: '203.0.113.10', holderId: 'old', isClaimed: true }],
       }),
     ],
     node: [
@@ -129,6 +131,13 @@ test('a restore fails if the store rejects the isolation of a drill', async (t) 
   await t.throwsAsync(restored(true, new OutdatedStore()), {
     message: 'cannot isolate the drill: update out of sequence',
   });
+});
+
+test('a restore and a drill suspend the floating addresses, and forget their holders', async (t) => {
+  for (const isDrill of [false, true]) {
+    const [assigned] = agentClusterInfo((await restored(isDrill)).store).floating;
+    t.like(assigned, { spec: { suspended: true }, status: undefined });
+  }
 });
 
 test('a real restore keeps those settings', async (t) => {

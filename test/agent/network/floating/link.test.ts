@@ -1,0 +1,41 @@
+import test from 'ava';
+import { linkOf } from '../../../../agent/network/floating/link.ts';
+
+const ADDRESSES: Readonly<Record<string, string[]>> = {
+  eth0: ['198.51.100.2', '203.0.113.2', 'fe80::2', '2001:db8::10'],
+  eth1: ['203.0.0.2'],
+  docker0: ['203.0.113.1'],
+};
+const find = (address: string, ...routes: object[]) =>
+  linkOf(address, routes, (name) => ADDRESSES[name] ?? []);
+const DEFAULT = { dst: 'default', gateway: '198.51.100.1', dev: 'eth0' };
+
+test('linkOf() returns the most specific direct route, with an own address of its network', (t) => {
+  const routes = [
+    DEFAULT,
+    { dst: '203.0.0.0/16', dev: 'eth1' },
+    { dst: '203.0.113.0/24', dev: 'eth0' },
+  ];
+  t.deepEqual(find('203.0.113.10', ...routes), {
+    name: 'eth0',
+    ownAddress: '203.0.113.2',
+    gateway: '198.51.100.1',
+  });
+  t.deepEqual(find('203.0.113.10', ...routes.slice(0, 2)), {
+    name: 'eth1',
+    ownAddress: '203.0.0.2',
+    gateway: '',
+  });
+});
+
+test('linkOf() never returns the floating address as the own one', (t) => {
+  t.is(find('2001:db8::10', { dst: '2001:db8::/64', dev: 'eth0' })?.ownAddress, 'fe80::2');
+});
+
+test("linkOf() ignores routes through a gateway, and Shoal's own links", (t) => {
+  const routes = [
+    { ...DEFAULT, dst: '203.0.113.0/24' },
+    { dst: '203.0.113.0/24', dev: 'sw-g0' },
+  ];
+  t.is(find('203.0.113.10', DEFAULT, ...routes), undefined);
+});
