@@ -49,6 +49,8 @@ tags:
     description: The TLS certificates of HTTP routes.
   - name: DNS
     description: The A and AAAA records of the host names of HTTP routes.
+  - name: Floating addresses
+    description: IP addresses that move to another node when their node is lost.
   - name: Alert sinks
     description: The sinks for Slack, Discord, ntfy and email, and the heartbeat URLs. A sink is a config with the label `shoal.event-sink`.
   - name: Users
@@ -3933,6 +3935,80 @@ paths:
         role: admin
         scoped: false
         hosts: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/floating-addresses:
+    get:
+      operationId: FloatingAddressList
+      tags:
+        - Floating addresses
+      summary: List the floating addresses and their holders
+      x-shoal-permission:
+        role: viewer
+        scoped: false
+        hosts: false
+      responses:
+        '200':
+          description: The addresses, in the order in which they were added.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/FloatingAddress'
+        default:
+          $ref: '#/components/responses/Error'
+    post:
+      operationId: FloatingAddressAdd
+      tags:
+        - Floating addresses
+      summary: Add an address, replace its settings, or end its suspension after a restore
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                Address:
+                  description: An IPv4 or IPv6 address, without a prefix length.
+                  type: string
+                Provider:
+                  description: One of hetzner, digitalocean, program. Empty for an address on the local network.
+                  type: string
+                Secret:
+                  description: The name of the secret with the provider's API token.
+                  type: string
+              additionalProperties: false
+      responses:
+        '200':
+          description: The request succeeded.
+        default:
+          $ref: '#/components/responses/Error'
+  /cluster/floating-addresses/{address}:
+    delete:
+      operationId: FloatingAddressDelete
+      tags:
+        - Floating addresses
+      summary: Remove an address from the nodes
+      x-shoal-permission:
+        role: admin
+        scoped: false
+        hosts: false
+      parameters:
+        - name: address
+          in: path
+          description: The floating IP address.
+          required: true
+          schema:
+            type: string
       responses:
         '200':
           description: The request succeeded.
@@ -10021,6 +10097,7 @@ components:
                       - delay
                       - proxy
                       - address
+                      - floating-address
                   - description: The kinds of risks that could not be ruled out.
                     type: string
                     enum:
@@ -10055,6 +10132,7 @@ components:
                       - route-auth
                       - dns-unmanaged
                       - dns-quorum
+                      - address-failing
                   - description: Whether the tasks fit in the memory of the remaining servers. With `may-not-fit`, their usual use does, but their peaks do not.
                     type: string
                     enum:
@@ -10430,6 +10508,56 @@ components:
         - TTL
         - Withdrawn
         - Zones
+    FloatingAddress:
+      description: An entry in the response of `GET /cluster/floating-addresses`.
+      type: object
+      properties:
+        Address:
+          type: string
+        Provider:
+          description: '`hetzner`, `digitalocean` or `program`. Empty for an address on the nodes'' local network.'
+          type: string
+        Secret:
+          type: string
+        State:
+          description: '`pending` until the address has worked once. `failing` means that it may not work now, or that it cannot move.'
+          type: string
+          enum:
+            - pending
+            - active
+            - moving
+            - failing
+            - suspended
+        Holder:
+          description: The node to which the address leads. Absent if there is none.
+          type: object
+          properties:
+            ID:
+              type: string
+            Hostname:
+              type: string
+          required:
+            - ID
+            - Hostname
+        Previous:
+          description: After a planned move, the node that still serves its open connections.
+          type: object
+          properties:
+            ID:
+              type: string
+            Hostname:
+              type: string
+          required:
+            - ID
+            - Hostname
+        Problem:
+          type: string
+      required:
+        - Address
+        - Provider
+        - Secret
+        - State
+        - Problem
     Caller:
       description: The response of `GET /caller`.
       type: object
