@@ -6,7 +6,7 @@ import anyTest, { type TestFn } from 'ava';
 import type { Browser, BrowserContext, Page } from 'playwright-core';
 import { DashboardServer } from '../../cli/dashboard/io/dashboard-server.ts';
 import { Engine } from '../../cli/engine/io/engine.ts';
-import { createAction, taskStatusAction } from '../../manager/store/tables.ts';
+import { createAction, taskStatusAction, updateAction } from '../../manager/store/tables.ts';
 import type { ServiceJson } from '../../shared/docker/api/swarm.ts';
 import { AddressStatus } from '../../shared/gen/shoal/v1/address.ts';
 import { RouteCertificate, TaskState } from '../../shared/gen/shoal/v1/objects.ts';

@@ -65,6 +65,11 @@ function sideOf(written: Role, certificate: Role, admission?: ClusterMemberDeps[
   const managers = new ManagerDirectory('n1', [{ nodeId: 'n2', address: 'n2:1' }], systemRandom);
   const parts = partialFake<ClusterMemberDeps>({
     maintenance: { update: () => undefined, close: () => undefined },
+    addresses: partialFake<ClusterMemberDeps['addresses']>({
+      update: () => undefined,
+      setCurrent: () => undefined,
+      close: async () => undefined,
+    }),
     record: {
       role: written,
       nodeId: 'n1',

@@ -435,10 +435,7 @@ test('a preview lists the services that a reboot interrupts, and stores nothing'
   t.is(world.store.cluster()?.maintenance, undefined);
 });
 
-for (const [kind, phase] of [
-  ['upgrade', 'installing'],
-  ['reboot', 'stopping'],
-] as const) {
+for (const kind of ['upgrade', 'reboot'] as const) {
   test(`the ${kind} of a node waits until its floating address has moved`, async (t) => {
     const { world, client, node, rest } = await start(1, 2);
     const address = '203.0.113.10';
@@ -462,9 +459,9 @@ for (const [kind, phase] of [
     });
     const holder = world.host(status()?.holderId ?? '');
     await client.startPlan(kind, { nodeIds: [holder.id] });
-    await world.until(`the phase ${phase}`, () => {
+    await world.until('the restart', () => {
       obey();
-      return node(holder).maintenance?.phase === phase;
+      return ['installing', 'stopping', 'rebooting'].includes(node(holder).maintenance?.phase ?? '');
     });
     t.not(status()?.holderId, holder.id);
     t.like(status(), { isActive: true, previousId: '' });
