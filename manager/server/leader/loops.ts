@@ -75,7 +75,6 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     liveness: (signal) => liveness.run(signal),
     traffic: (signal) => traffic.run(signal),
     scheduler: (signal) => runScheduler(ports, signal),
-    addresses: (signal) => runAddresses(ports, signal),
     autoscaler: (signal) => autoscaler.run(signal),
     releases: (signal) => runReleases(ports, signal),
     passwords: (signal) => runPasswords(ports, signal),
@@ -106,6 +105,7 @@ export function leaderLoops(ports: LeaderPorts): readonly LeaderLoop[] {
     problems: (signal) => runProblems(ports, signal),
     git: (signal) => runGit(ports, signal),
     migration: (signal) => runMigration(ports, signal),
+    addresses: (signal) => runAddresses(ports, signal),
   };
   return Object.entries(loops).map(([name, run]) => ({ name, run }));
 }
