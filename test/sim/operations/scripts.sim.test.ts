@@ -52,8 +52,13 @@ test.serial('random operations and faults break no rule, and everything finishes
   // The traffic monitor only keeps samples in memory, for the canary analysis. A followed branch would pause at
   // the operator's first deployment, so test/manager/operations/git/ simulates it. A new store needs no migration.
   // The stack has no stored values, so test/manager/operations/passwords/ simulates their rotation.
+  // The hosts have no shared link, so test/manager/integrations/addresses/ simulates floating addresses.
   const idle = [...loops].filter((loop) => !writers.has(loop));
-  t.deepEqual(idle, ['traffic', 'passwords', 'git', 'migration'], 'every other loop has written');
+  t.deepEqual(
+    idle,
+    ['traffic', 'passwords', 'git', 'migration', 'addresses'],
+    'every other loop has written',
+  );
 });
 
 test.serial('a seed repeats its run exactly', async (t) => {

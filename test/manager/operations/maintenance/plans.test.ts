@@ -461,7 +461,9 @@ for (const kind of ['upgrade', 'reboot'] as const) {
     await client.startPlan(kind, { nodeIds: [holder.id] });
     await world.until('the restart', () => {
       obey();
-      return ['installing', 'stopping', 'rebooting'].includes(node(holder).maintenance?.phase ?? '');
+      return ['installing', 'stopping', 'rebooting'].includes(
+        node(holder).maintenance?.phase ?? '',
+      );
     });
     t.not(status()?.holderId, holder.id);
     t.like(status(), { isActive: true, previousId: '' });
