@@ -47,7 +47,7 @@ export function responseRules(haproxy: HaproxyVersion): string[] {
 
 /**
  * HAProxy replays the first attempt of a safe request, and `no-response` ends the second. The request can be what
- * crashed the task, so it is not sent to the only other task.
+ * crashed the task, so it reaches at most two tasks.
  */
 function replayRules(): string[] {
   const exceptions = [
@@ -55,7 +55,6 @@ function replayRules(): string[] {
     '!{ method GET HEAD OPTIONS }',
     '{ req.body_size gt 0 }',
     found('req.hdr(transfer-encoding)'),
-    '{ be_name,nbsrv eq 2 }',
   ];
   return [
     `http-request set-var(txn.attempt) int(0) unless ${exceptions.join(' || ')}`,

@@ -412,11 +412,11 @@ const CLIENT_FAULTS: Scenario[] = [
   },
 ];
 
-/** RFC 9110, 9.2.2. A request can be what crashes a task, so it never reaches every task of a route with several. */
+/** RFC 9110, 9.2.2. A request can be what crashes a task, so it reaches at most two tasks. */
 const REPLAYS = (
   [
     [1, 2],
-    [2, 1],
+    [2, 2],
     [4, 2],
   ] as const
 ).flatMap(([replicas, runs]) =>
