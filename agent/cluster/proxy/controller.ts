@@ -2,6 +2,8 @@ import { doubledMs } from '../../../shared/async/backoff.ts';
 import type { Timer } from '../../../shared/clock.ts';
 import { isShoalError, messageOf } from '../../../shared/errors.ts';
 import type { Assignments } from '../../../shared/gen/shoal/v1/dispatcher.ts';
+import { isEncryptedNetwork } from '../../network/model/facts.ts';
+import { NO_SILENT_HOSTS, type SilentHosts, silentOn } from '../../network/model/paths.ts';
 import type { DataPlane } from '../../network/model/types.ts';
 import { PROXY_CHANGES_PREFIX, PROXY_PROBLEM_PREFIX } from '../../network/proxy/attachment.ts';
 import type { Assigned } from '../task/assignment-set.ts';
@@ -32,6 +34,8 @@ export class ProxyController implements AppliedRevisions {
   #onProblem: () => void = () => undefined;
   /** Undefined if this node should not run a proxy. */
   #table: RouteTable | undefined;
+  #isIngressEncrypted = false;
+  #silent = NO_SILENT_HOSTS;
   #mustSendAll = false;
   /** The revision of the latest assignments. */
   #revision = 0;
@@ -132,6 +136,13 @@ export class ProxyController implements AppliedRevisions {
     this.#instance.closeConnections();
   }
 
+  /** Sets the results of this node's probes. The proxy repeats the safe requests that wait for the avoided tasks of these hosts. */
+  setSilentHosts(silent: SilentHosts): void {
+    this.#silent = silent;
+    this.#table?.setSilentNodes(silentOn(silent, this.#isIngressEncrypted));
+    if (this.#table?.hasChanges) this.#reconcileSoon();
+  }
+
   /** Stops the proxy and frees its ports. */
   async remove(): Promise<void> {
     await this.close();
@@ -164,6 +175,8 @@ export class ProxyController implements AppliedRevisions {
     }
     this.#table = new RouteTable(ingress.id, settings, this.#deps.node);
     this.#table.apply(assigned.items(), revision);
+    this.#isIngressEncrypted = isEncryptedNetwork(ingress);
+    this.#table.setSilentNodes(silentOn(this.#silent, this.#isIngressEncrypted));
     this.#mustSendAll = true;
     return true;
   }

@@ -39,6 +39,8 @@ export type ProxyInstanceDeps = CallLinksDeps &
       remove(): Promise<void>;
     }>;
     send(samples: TaskSamples): void;
+    /** Called for each sample with requests. */
+    onTraffic(): void;
   }>;
 
 /** The proxy process of this host, with its network attachment and its reports. Calls must not overlap. */

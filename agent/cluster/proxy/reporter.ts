@@ -24,6 +24,8 @@ export type ProxyReporterDeps = Readonly<{
   unresponsive: Pick<UnresponsiveTasks, 'observe' | 'reportable'>;
   isRunning(): boolean;
   send(samples: TaskSamples): void;
+  /** Called for each sample with requests. */
+  onTraffic(): void;
   /** Called when the proxy has stopped responding. */
   onBroken(error: unknown): void;
   clock: Clock;
@@ -67,7 +69,7 @@ export class ProxyReporter {
   }
 
   async #sampleAll(): Promise<void> {
-    const { proxy, unresponsive, isRunning, send, onBroken, clock } = this.#deps;
+    const { proxy, unresponsive, isRunning, send, onTraffic, onBroken, clock } = this.#deps;
     let failures = 0;
     let emptySamples = IDLE_SAMPLES - 1;
     let sampledAtMs = Number.NEGATIVE_INFINITY;
@@ -80,6 +82,7 @@ export class ProxyReporter {
       try {
         if (!isRunning()) throw new ShoalError('unavailable', 'the process has exited');
         const sample = await proxy.sample();
+        if (sample.routes.length > 0) onTraffic();
         const taskIds = unresponsive.reportable();
         const avoided = taskIds.length > 0 && { unresponsive: { taskIds } };
         emptySamples = sample.routes.length > 0 || avoided ? 0 : emptySamples + 1;

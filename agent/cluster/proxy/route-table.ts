@@ -68,6 +68,8 @@ export class RouteTable {
   #diversions: Diversions | undefined;
   /** Whether the node has had an internal route. Until then, a change of its networks needs no update. */
   #hasDiverted = false;
+  /** The IDs of the nodes that do not answer probes on the ingress network. */
+  #silentNodes: ReadonlySet<string> = new Set();
   #settings: HttpIngressSettings;
   #haveSettingsChanged = true;
 
@@ -128,9 +130,13 @@ export class RouteTable {
           else this.#setLocal(key, valueOfKind('endpoint', item));
       }
     }
-    for (const [serviceId, endpoints] of movedHosts.size > 0 ? this.#endpoints : [])
-      if (endpoints.values().some(({ value }) => movedHosts.has(value.nodeId)))
-        this.touch(serviceId);
+    this.#touchServicesOn(movedHosts);
+  }
+
+  /** Sets the nodes that do not answer probes on the ingress network. */
+  setSilentNodes(nodeIds: ReadonlySet<string>): void {
+    this.#touchServicesOn(new Set([...nodeIds].filter((id) => !this.#silentNodes.has(id))));
+    this.#silentNodes = nodeIds;
   }
 
   /** Returns a service with all of its backends, including the avoided ones. */
@@ -138,9 +144,11 @@ export class RouteTable {
     const routes = this.#routes.values.get(serviceId)?.value;
     if (routes === undefined) return undefined;
     const backends = new Map<string, string>();
+    const silentAddresses: string[] = [];
     const notListening = new Set(routes.notListening?.taskIds);
     for (const [taskId, { value }] of this.#endpoints.get(serviceId) ?? []) {
       if (isBackend(value) && !notListening.has(taskId)) backends.set(taskId, value.address);
+      if (this.#silentNodes.has(value.nodeId)) silentAddresses.push(value.address);
     }
     // Without a backend, the proxy closes the connections of a removed route, so that its callers connect again.
     const closing = backends.size > 0 ? routes.closing?.routes : undefined;
@@ -148,6 +156,7 @@ export class RouteTable {
       routes: closing ? { ...routes, routes: [...routes.routes, ...closing] } : routes,
       backends,
       ownAddresses: this.#ownAddresses(serviceId, backends.keys()),
+      ...(silentAddresses.length > 0 && { silentAddresses }),
     };
   }
 
@@ -183,6 +192,11 @@ export class RouteTable {
     };
     this.#diversions ??= diversionsOf(this.#networks, this.#internal.values());
     return { update, diversions: this.#diversions, kernelRevision };
+  }
+
+  #touchServicesOn(nodeIds: ReadonlySet<string>): void {
+    for (const [serviceId, endpoints] of nodeIds.size > 0 ? this.#endpoints : [])
+      if (endpoints.values().some(({ value }) => nodeIds.has(value.nodeId))) this.touch(serviceId);
   }
 
   /** A task reaches a host name with its node's address, and an internal route with its own. */

@@ -226,7 +226,10 @@ export class OpenSession {
       case 'ack':
         this.#onAcknowledgement(message.value.leaderSilentMs ?? 0);
         this.#reports.acknowledge(message.value.sequence);
-        handler.missing?.(message.value.missing?.nodeIds ?? []);
+        handler.probe?.({
+          missing: message.value.missing?.nodeIds ?? [],
+          late: message.value.late?.nodeIds ?? [],
+        });
         this.wake();
         return;
       case 'update':

@@ -25,6 +25,8 @@ export type SessionDeps = OpenSessionDeps &
     description: NodeDescription;
     /** Returns this host's CPU and memory load, or undefined if it is unknown. */
     load?: () => NodeLoad | undefined;
+    /** Reports whether `shoal-responder` runs on this host. */
+    hasResponder?: () => boolean;
   }>;
 
 // Like Swarm's agents, back off from 100 ms to 8 s. The delay applies only after all managers have been tried.
@@ -206,6 +208,7 @@ export class AgentSession implements Session {
           appliedRevision: this.#applied,
           networkFault: this.#networkFault || undefined,
           load: this.#deps.load?.(),
+          ...(this.#deps.hasResponder?.() && { hasResponder: true }),
         });
         const session = new OpenSession(
           this.#deps,

@@ -11,6 +11,7 @@ import type {
 import type { LogMessage } from '../../../shared/gen/shoal/v1/logs.ts';
 import type { NodeDescription } from '../../../shared/gen/shoal/v1/objects.ts';
 import type { TaskStatusChange } from '../../../shared/gen/shoal/v1/store.ts';
+import type { WatchedNodes } from '../../network/paths/prober.ts';
 
 /** Receives messages from the managers. Calls are made one at a time, in order. */
 export interface SessionHandler {
@@ -26,8 +27,8 @@ export interface SessionHandler {
    * Reports the latest time, on the host's monotonic clock, at which the leader is known to have seen this node alive.
    */
   seen?(atMs: number): void;
-  /** Called with the nodes whose hosts the manager wants to have probed. `AgentSession.responding` takes the results. */
-  missing?(nodeIds: readonly string[]): void;
+  /** Called with the nodes whose hosts the manager wants to have probed. `AgentSession.responding` takes the results for the missing ones. */
+  probe?(nodes: WatchedNodes): void;
   /** Called with true after the manager's welcome, and with false when the stream is lost. */
   connected(isConnected: boolean): void;
   /** Called on each connection attempt for which a manager reports that this node was removed from the cluster. */

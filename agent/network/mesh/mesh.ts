@@ -66,8 +66,6 @@ type Deps = MeshHooks &
   Readonly<{ device: MeshDevice; overlay: OverlayProbes; clock: Clock; log: Log }>;
 
 const PROBE_INTERVAL_MS = 1_000;
-/** A round starts this long after the overlay's round, so that it has that round's results. */
-const AFTER_OVERLAY_MS = 5;
 /** On a link that loses 1 %, this many lost probes in a row are rare enough. */
 const MISSES_TO_FAIL = 4;
 const REPAIR_ROUNDS = 3;
@@ -282,8 +280,7 @@ export class MeshNode implements Mesh {
       });
       this.#mtus.nextRound();
       const routes = this.#updateRoutes();
-      const pauseMs = alignedMs(clock, PROBE_INTERVAL_MS) + AFTER_OVERLAY_MS;
-      const pause = sleepOrAbort(clock, pauseMs, signal);
+      const pause = sleepOrAbort(clock, alignedMs(clock, PROBE_INTERVAL_MS), signal);
       await Promise.all([...probes, routes, pause]);
       if (own === undefined || signal.aborted) continue;
       if (round % REPAIR_ROUNDS === 0 && (this.#fault.current !== undefined || !device.exists()))

@@ -28,6 +28,14 @@ export type PathProberDeps = Readonly<{
   log: Log;
 }>;
 
+/** The nodes that the managers want to have probed, whether or not they have endpoints. */
+export type WatchedNodes = Readonly<{
+  /** The nodes whose shoald can be restarting. The answers of their responders are reported. */
+  missing: readonly string[];
+  /** The nodes whose heartbeats are late. Each has reported a responder, so it is frozen if only its kernel answers. */
+  late: readonly string[];
+}>;
+
 type Path = {
   target: Target;
   mac: string;
@@ -40,9 +48,10 @@ type Path = {
   readAtMs?: number;
   /** Whether the host's responder is known to run. Hosts without tasks have none. */
   hasResponder: boolean;
-  /** The numbers of the latest probes without any answer, and without the responder's while the host had heartbeats. */
+  /** The number of the latest probes without any answer. */
   kernelMisses: number;
-  responderMisses: number;
+  /** The time since which the responder has not answered although the host has had heartbeats. */
+  responderLostAtMs?: number | undefined;
   /** Whether the responder was known at the last miss. It stays unchanged while the path recovers. */
   isFrozen?: boolean;
   /** The time of the last answer that counted. Undefined if there was none, or if the host has outlived the path's failure. */
@@ -52,12 +61,16 @@ type Path = {
 };
 
 const ROUTINE_MS = 1_000;
+/** A routine probe is lost after this time. While this node serves requests, it is also the interval of routine probes. */
+const ANSWER_MS = 250;
+/** How long a node counts as serving requests after `noteTraffic`. */
+const TRAFFIC_MS = 10_000;
 /** Interval of the probes of a path whose state may be changing. */
 const URGENT_MS = 125;
 /** With 20 % loss in both directions, one series in 10,000 has this many misses in a row. */
 const MISSES_TO_FAIL = 9;
-/** A frozen host stops its heartbeats. If they continue for this many probes, the host has only lost its responder. */
-const MISSES_WITHOUT_RESPONDER = 60;
+/** A frozen host stops its heartbeats. If they continue for this long, the host has only lost its responder. */
+const WITHOUT_RESPONDER_MS = 60_000;
 /** The leader marks a dead host as down within this time, so the other nodes need not report it. */
 const REPORT_AFTER_MS = 10_000;
 /** A host that still has heartbeats this long after its last answer has only lost the path. */
@@ -75,9 +88,13 @@ export class PathProber {
   #onReport: () => void = () => undefined;
   #onResponding: (nodeIds: string[]) => void = () => undefined;
   #followed: Readonly<{ view: ViewIndex; hostAddress: string }> | undefined;
-  /** The nodes that the manager has asked about, and those that it had asked about before the previous round. */
+  /** The nodes that are probed for the managers, whether or not they have endpoints. */
   #watched: readonly string[] = [];
+  /** The missing nodes, and those at the time of the previous round. */
+  #missing: readonly string[] = [];
   #asked: readonly string[] = [];
+  /** The paths that the next round probes, whatever the answers to the previous one are. */
+  readonly #requested = new Set<string>();
   #paths = new Map<string, Path>();
   readonly #down = new Map<string, Path>();
   #basis: readonly unknown[] = [];
@@ -86,6 +103,7 @@ export class PathProber {
   #probed: string[] = [];
   #timer: Timer | undefined;
   #routineAtMs = 0;
+  #trafficUntilMs = -Infinity;
   #connectedSinceMs: number | undefined;
   #silent = NO_SILENT_HOSTS;
   #report: BrokenPaths | undefined;
@@ -128,35 +146,44 @@ export class PathProber {
       .filter(({ host, networkIds }) => !host.isDown && networkIds.length > 0);
   }
 
-  /** Reports whether a round in the last half second has read the host's answer on an unencrypted network. */
+  /** Reports whether the host has answered its latest probe on an unencrypted network, within the last second. */
   hasJustAnswered(nodeId: string): boolean {
     const { answeredBy, readAtMs = -Infinity } = this.#paths.get(pathId(nodeId, false)) ?? {};
-    return answeredBy !== undefined && this.#deps.clock.monotonicMs() - readAtMs < ROUTINE_MS / 2;
+    return answeredBy !== undefined && this.#deps.clock.monotonicMs() - readAtMs < ROUTINE_MS;
   }
 
   onReport(listener: () => void): void {
     this.#onReport = listener;
   }
 
-  /** Probes these hosts, whether or not they have endpoints. */
-  watch(nodeIds: readonly string[]): void {
-    if (nodeIds.length + this.#watched.length === 0) return;
-    const hasChanged = !sameValue(nodeIds, this.#watched);
+  /** Makes the routine probes more frequent for a while, because requests would wait for a host that fails now. */
+  noteTraffic(): void {
+    this.#trafficUntilMs = this.#deps.clock.monotonicMs() + TRAFFIC_MS;
+  }
+
+  /** Replaces the watched nodes, and has the next round probe them. */
+  watch({ missing, late }: WatchedNodes): void {
+    const [before, nodeIds] = [this.#watched, [...missing, ...late]];
+    if (nodeIds.length + before.length === 0) return;
     // The leader marks a new one as down within two seconds, so its probe cannot wait for the routine round.
-    if (
-      nodeIds.some((nodeId) => !this.#watched.includes(nodeId)) &&
-      this.#monitor.urgent().length === 0
-    ) {
+    if (this.#probed.length === 0 && nodeIds.some((nodeId) => !before.includes(nodeId))) {
       this.#timer?.cancel();
       this.#timer = undefined;
     }
-    this.#watched = nodeIds;
-    if (hasChanged) this.#retarget();
-    for (const [id, { target }] of this.#paths)
-      if (nodeIds.includes(target.host.nodeId)) this.#monitor.prioritize(id);
+    // The managers stop asking for a host once it is reported as frozen. Without probes, that report would end.
+    const frozen = before.filter((nodeId) => this.#silent.frozen.has(nodeId));
+    this.#watched = [...new Set([...nodeIds, ...frozen])];
+    this.#missing = missing;
+    if (!sameValue(this.#watched, before)) this.#retarget();
+    for (const [id, path] of this.#paths) {
+      const { nodeId } = path.target.host;
+      if (nodeIds.includes(nodeId)) this.#requested.add(id);
+      // The responder answers only on the ingress network.
+      if (late.includes(nodeId) && path.target.isIngress) path.hasResponder = true;
+    }
   }
 
-  /** Calls `listener` with the watched nodes whose responder has answered. */
+  /** Calls `listener` with the missing nodes whose responder has answered. */
   onResponding(listener: (nodeIds: string[]) => void): void {
     this.#onResponding = listener;
   }
@@ -210,10 +237,10 @@ export class PathProber {
     for (const [id, target] of targets) {
       const mac = vtepMac(addressOf(target));
       const known = before.get(id)?.mac === mac ? before.get(id) : undefined;
-      if (known?.target.host.isDown !== target.host.isDown) this.#monitor.prioritize(id);
+      if (known?.target.host.isDown !== target.host.isDown) this.#requested.add(id);
       const frame = probeFrame(hostAddress, addressOf(target), networkInner);
       const responderFrame = probeFrame(hostAddress, addressOf(target), RESPONDER_ONLY);
-      const results = known ?? { hasResponder: false, kernelMisses: 0, responderMisses: 0 };
+      const results = known ?? { hasResponder: false, kernelMisses: 0 };
       const path: Path = { ...results, target, mac, frame, responderFrame };
       this.#paths.set(id, path);
       if (path.downSinceMs !== undefined) this.#down.set(id, path);
@@ -224,6 +251,7 @@ export class PathProber {
       this.#timer?.cancel();
       this.#timer = undefined;
       this.#probed = [];
+      this.#requested.clear();
     } else {
       this.#timer ??= this.#deps.clock.after(0, () => this.#round());
     }
@@ -232,15 +260,22 @@ export class PathProber {
 
   #round(): void {
     const { clock } = this.#deps;
-    this.#readAnswers();
-    const isRoutine = clock.monotonicMs() >= this.#routineAtMs - URGENT_MS;
-    if (isRoutine) this.#routineAtMs = clock.monotonicMs() + alignedMs(clock, ROUTINE_MS);
+    // An answer that is later than its round stays in the buffer. It counts for the next probe, so a slow path needs no urgent ones.
+    if (this.#probed.length > 0) this.#readAnswers();
+    for (const id of this.#requested) this.#monitor.prioritize(id);
+    this.#requested.clear();
+    const nowMs = clock.monotonicMs();
+    const isRoutine = nowMs >= this.#routineAtMs - URGENT_MS;
+    if (isRoutine) {
+      const hasTraffic = nowMs < this.#trafficUntilMs;
+      this.#routineAtMs = nowMs + (hasTraffic ? ANSWER_MS : alignedMs(clock, ROUTINE_MS));
+    }
     const urgent = this.#monitor.urgent();
     this.#probed = (isRoutine ? this.#monitor.nextRound() : urgent).filter((id) => this.#send(id));
-    this.#asked = this.#watched;
+    this.#asked = this.#missing;
     const isUrgent = urgent.length > 0 && this.#fault.current === undefined;
-    const delayMs = isUrgent ? URGENT_MS : this.#routineAtMs - clock.monotonicMs();
-    this.#timer = clock.after(delayMs, () => this.#round());
+    const pauseMs = this.#probed.length > 0 ? ANSWER_MS : this.#routineAtMs - nowMs;
+    this.#timer = clock.after(isUrgent ? URGENT_MS : pauseMs, () => this.#round());
     this.#publish();
   }
 
@@ -293,10 +328,12 @@ export class PathProber {
     if (isRecovering && !hasKernel && !hasProcess) return;
     if (hasHeartbeats && silentMs > OUTLIVED_MS) path.answeredAtMs = undefined;
     path.kernelMisses = hasKernel || hasProcess ? 0 : path.kernelMisses + 1;
-    path.responderMisses = hasProcess || !hasHeartbeats ? 0 : path.responderMisses + 1;
+    path.responderLostAtMs =
+      hasProcess || !hasHeartbeats ? undefined : (path.responderLostAtMs ?? nowMs);
     // After an outage, the host can have rebooted.
     const isForgotten =
-      path.kernelMisses >= MISSES_TO_FAIL || path.responderMisses >= MISSES_WITHOUT_RESPONDER;
+      path.kernelMisses >= MISSES_TO_FAIL ||
+      nowMs - (path.responderLostAtMs ?? nowMs) >= WITHOUT_RESPONDER_MS;
     path.hasResponder = hasProcess || (path.hasResponder && !isForgotten);
     if (!hasProcess) path.isFrozen = path.hasResponder;
     const isAnswered = path.hasResponder ? hasProcess : hasKernel;

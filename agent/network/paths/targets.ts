@@ -7,6 +7,8 @@ import type { ViewIndex } from '../model/view-index.ts';
 export type Target = Readonly<{
   host: Host;
   isEncrypted: boolean;
+  /** Whether the ingress network takes this path. */
+  isIngress: boolean;
   /** The networks through which the host can answer. Empty if this host shares none with it. */
   networkIds: readonly string[];
 }>;
@@ -43,7 +45,8 @@ export function targetsOf(
     if (!isIpv4(host.dataPathAddress) || host.dataPathAddress === own.hostAddress) return;
     if (!host.isDown) peers.add(nodeId);
     const id = pathId(nodeId, isEncrypted);
-    const target = targets.get(id) ?? { host, isEncrypted, networkIds: [] };
+    const isIngress = ingress !== undefined && isEncrypted === isEncryptedNetwork(ingress.network);
+    const target = targets.get(id) ?? { host, isEncrypted, isIngress, networkIds: [] };
     targets.set(id, target);
     const { networkIds } = target;
     if (networkId === undefined || networkIds.includes(networkId)) return;

@@ -13,6 +13,8 @@ export type ProxiedService = Readonly<{
   backends: ReadonlyMap<string, string>;
   /** The source addresses of the requests that the service's own tasks send. See `LOCAL_TASKS`. */
   ownAddresses?: readonly string[];
+  /** The addresses of the tasks whose hosts do not answer probes. If such a task is no backend, its safe requests are repeated. */
+  silentAddresses?: readonly string[];
 }>;
 
 /** Stands for all addresses in `ProxyUpdate.localRange`. */

@@ -1,4 +1,5 @@
 import type { Clock } from '../../../shared/clock.ts';
+import { isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
 import type { DispatcherSession } from './session.ts';
 import { peerKey } from './tcp-table.ts';
@@ -16,9 +17,13 @@ const ACK_TIMEOUT_MS = 300;
 /** An agent that is silent for longer is considered hung, because it no longer starts or stops containers. */
 export const MAX_BUSY_MS = 15_000;
 
-/** Reports whether a manager's own node has found a host frozen. That host's kernel acknowledges data, but its containers do not run. */
-export function isFrozen(view: Pick<ReadView, 'get'>, managerId: string, nodeId: string): boolean {
-  return view.get('node', managerId)?.description?.frozenNodes?.nodeIds.includes(nodeId) ?? false;
+/**
+ * Returns the nodes that a manager's own node has found frozen. Their kernels acknowledge data, but their containers do not
+ * run. The description of a manager that is down can be outdated.
+ */
+export function frozenNodes(view: Pick<ReadView, 'byKey'>): Set<string> {
+  const managers = [...view.byKey('node', 'raft', 'member')].filter((node) => !isDown(node));
+  return new Set(managers.flatMap(({ description }) => description?.frozenNodes?.nodeIds ?? []));
 }
 
 type Probe = {
@@ -34,8 +39,8 @@ type Probe = {
  *
  * An agent sends heartbeats on the same thread that serves the API, reads logs and imports images. While that thread is
  * blocked, the node's kernel still acknowledges TCP data, and it closes the connection if the process dies. An open
- * connection that acknowledges data therefore shows that the node and its containers are alive, unless `isFrozen`. A separate heartbeat
- * thread in the agent would cost 10 MiB.
+ * connection that acknowledges data therefore shows that the node and its containers are alive, unless the
+ * node is one of the `frozenNodes`. A separate heartbeat thread in the agent would cost 10 MiB.
  */
 export class BusyAgents {
   readonly #clock: Clock;

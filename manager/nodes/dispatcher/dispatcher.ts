@@ -419,6 +419,7 @@ export class Dispatcher {
       const session = this.#sessions.get(change.object.id);
       if (!isDown(change.object)) session?.isUp();
       if (session) this.#relay.recheck(session);
+      this.#liveness.frozen(change.object.description?.frozenNodes?.nodeIds ?? []);
       if (change.action === 'remove') this.#incarnations.forget(change.object.id);
       const own = session?.hello?.description?.incarnation;
       if (change.action === 'remove') session?.close(new NodeRemovedError(change.object.id));

@@ -75,9 +75,13 @@ export class LeaderLiveness implements Presence {
     for (const { nodeId } of digest.sessions) reached(nodeId);
     if (digest.series?.steady !== undefined)
       for (const nodeId of this.#waits.pending()) reached(nodeId);
-    const nodeIds = liveness.missingManagers(this.#stallAwareClock.monotonicMs());
-    const missing = nodeIds.length > 0 && { missing: { nodeIds } };
-    return { continuesSeries: liveness.continuesSeries(digest.managerId), ...missing };
+    const nowMs = this.#stallAwareClock.monotonicMs();
+    const [missing, late] = [liveness.missingManagers(nowMs), liveness.lateNodes(nowMs)];
+    return {
+      continuesSeries: liveness.continuesSeries(digest.managerId),
+      ...(missing.length > 0 && { missing: { nodeIds: missing } }),
+      ...(late.length > 0 && { late: { nodeIds: late } }),
+    };
   }
 
   /**

@@ -1,5 +1,6 @@
 import { type Clock, sleepOrAbort, type Timer } from '../../../shared/clock.ts';
 import { messageOf } from '../../../shared/errors.ts';
+import type { ReportAck } from '../../../shared/gen/shoal/v1/dispatcher.ts';
 import { type NodeDescription, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
 import type {
   LivenessDigest,
@@ -12,7 +13,7 @@ import { stallAwareClock } from '../../../shared/stall-aware-clock.ts';
 import { WakeSignal } from '../../model/loop/wake-signal.ts';
 import type { Consensus } from '../../raft/client/consensus.ts';
 import type { ReadView } from '../../store/types.ts';
-import { BusyAgents, type Connections, isFrozen } from './busy-agents.ts';
+import { BusyAgents, type Connections, frozenNodes } from './busy-agents.ts';
 import { SeriesWriter } from './digest-series.ts';
 import { LocalAgent } from './local-agent.ts';
 import { MissingAgents } from './missing-agents.ts';
@@ -38,7 +39,7 @@ const DIGEST_RETRY_MS = 100;
 export type LivenessReportDeps = Readonly<{
   /** Id of this manager's node. */
   nodeId: string;
-  store: Pick<ReadView, 'index' | 'get'>;
+  store: Pick<ReadView, 'index' | 'get' | 'byKey'>;
   consensus: Pick<Consensus, 'status'>;
   leader: Readonly<{
     reportLiveness(digest: LivenessDigest, signal: AbortSignal): Promise<LivenessResponse>;
@@ -73,6 +74,8 @@ export class LivenessReport {
   readonly #lag: ThreadLag;
   readonly #localAgent: LocalAgent;
   readonly #missing = new MissingAgents();
+  /** The nodes that the leader wants to have probed because their heartbeats are late. */
+  #late: LivenessResponse['late'];
   #allAtMs = 0;
   /** Send time of the last periodic digest that the leader accepted. */
   #reportedAtMs = 0;
@@ -144,10 +147,18 @@ export class LivenessReport {
   }
 
   /** Returns the nodes whose hosts the agent of `nodeId` should probe. */
-  toProbe(nodeId: string): string[] {
-    return nodeId === this.#deps.nodeId
-      ? this.#missing.toProbe(this.#deps.clock.monotonicMs())
-      : [];
+  toProbe(nodeId: string): Pick<ReportAck, 'missing' | 'late'> {
+    if (nodeId !== this.#deps.nodeId) return {};
+    const nodeIds = this.#missing.toProbe(this.#deps.clock.monotonicMs());
+    return { missing: nodeIds.length > 0 ? { nodeIds } : undefined, late: this.#late };
+  }
+
+  /** Handles a stored description with frozen nodes. The leader learns at once that their TCP probes no longer count. */
+  frozen(nodeIds: readonly string[]): void {
+    for (const nodeId of nodeIds) {
+      const session = this.#deps.sessionOf(nodeId);
+      if (session !== undefined) this.reportSoon(session);
+    }
   }
 
   /** Records the hosts that have answered the probes of a session's agent. */
@@ -182,6 +193,7 @@ export class LivenessReport {
         latestMs = clock.monotonicMs() + this.#periodMs();
       } catch (error) {
         this.#series.answered(false);
+        this.#late = undefined;
         latestMs = clock.monotonicMs() + DIGEST_RETRY_MS;
         log.debug('failed to report node liveness to the leader', { error: messageOf(error) });
       }
@@ -201,8 +213,10 @@ export class LivenessReport {
     this.#changedSessions.clear();
     const sent = isAll ? this.#shortened(digest) : this.#series.partial(digest);
     const sentAtMs = clock.monotonicMs();
-    const { continuesSeries = false, missing } = await leader.reportLiveness(sent, signal);
-    if (this.#missing.setManagers(missing?.nodeIds ?? [])) sessionOf(nodeId)?.ask();
+    const { continuesSeries = false, missing, late } = await leader.reportLiveness(sent, signal);
+    const hasNewLate = late?.nodeIds.some((id) => !this.#late?.nodeIds.includes(id));
+    this.#late = late;
+    if (this.#missing.setManagers(missing?.nodeIds ?? []) || hasNewLate) sessionOf(nodeId)?.ask();
     this.#toLeader.add(clock.monotonicMs() - sentAtMs);
     this.#series.answered(continuesSeries);
     told();
@@ -242,6 +256,7 @@ export class LivenessReport {
     const leader = `${term}/${leaderRaftId ?? ''}`;
     const departed = [...this.#departed];
     const refused = [...this.#refused];
+    const frozen = frozenNodes(store);
     const sessions: NodeSession[] = [];
     const descriptions: [DispatcherSession, DescribedTo][] = [];
     for (const session of of) {
@@ -250,7 +265,8 @@ export class LivenessReport {
       const known = this.#described.get(session);
       const hasChanged = known?.leader !== leader || known.description !== description;
       if (hasChanged) descriptions.push([session, { leader, description }]);
-      const busy = isFrozen(store, nodeId, session.nodeId) ? undefined : this.#busy;
+      const busy = frozen.has(session.nodeId) ? undefined : this.#busy;
+      const probing = busy?.isProbing(session) || undefined;
       sessions.push({
         nodeId: session.nodeId,
         address,
@@ -263,7 +279,8 @@ export class LivenessReport {
         ),
         appliedRevision: session.appliedRevision(store.index),
         vouched: false,
-        probing: busy?.isProbing(session) || undefined,
+        probing,
+        ...(probing && session.hasResponder && { hasResponder: true }),
         networkFault: session.networkFault,
         load: session.load,
         roundTripMs: Math.max(session.roundTripMs ?? 0, toLeaderMs) || undefined,

@@ -18,7 +18,7 @@ import {
 } from '../../model/nodes/heartbeat.ts';
 import { isDown } from '../../model/nodes/node-state.ts';
 import type { ReadView } from '../../store/types.ts';
-import { isFrozen } from './busy-agents.ts';
+import { frozenNodes } from './busy-agents.ts';
 import { type Contact, confirms, heardAt } from './contact.ts';
 import { SeriesReader } from './digest-series.ts';
 import { RESTART_MS } from './local-agent.ts';
@@ -80,6 +80,8 @@ const SLICE = 10;
 const RESTART_STALL_MS = 1_000;
 /** A single stall counts as at most this long, because no node had a chance to send a heartbeat during it. */
 const MAX_COUNTED_STALL_MS = 30_000;
+/** More nodes than this are late together only if a manager or its network is overloaded. */
+const MAX_LATE_NODES = 32;
 const SILENT_HOST = { hostResponds: false, maintenanceMs: 0 };
 
 /**
@@ -92,6 +94,8 @@ export class Liveness {
   readonly #managers = new Map<string, Reporter>();
   /** Nodes that `decideChanged` has to evaluate. */
   readonly #changed = new Set<string>();
+  /** The nodes that have a responder and count as alive only because of TCP probes, with the time of that report. */
+  readonly #late = new Map<string, number>();
   /** The conditions at the last `decide`, and the latest overload. */
   #cluster: ClusterConditions = {
     heartbeatPeriodMs: DEFAULT_HEARTBEAT_MS,
@@ -118,8 +122,9 @@ export class Liveness {
     if (!series.isContinuedBy(digest))
       for (const nodeId of series.sessions.keys()) this.#known(nodeId);
     let hasChanged = false;
+    const frozen = frozenNodes(view);
     for (const session of digest.sessions) {
-      if (!this.#named(session, manager, view, nowMs)) continue;
+      if (!this.#named(session, manager, frozen.has(session.nodeId), view, nowMs)) continue;
       this.#changed.add(session.nodeId);
       hasChanged = true;
     }
@@ -154,6 +159,13 @@ export class Liveness {
           nowMs - digestAtMs > MANAGER_SILENT_MS && nowMs - digestAtMs < RESTART_MS,
       )
       .map(({ id }) => id);
+  }
+
+  /** Returns the late nodes whose hosts the managers should probe, because a frozen host also acknowledges TCP data. */
+  lateNodes(nowMs: number): string[] {
+    for (const [nodeId, reportedAtMs] of this.#late)
+      if (nowMs - reportedAtMs > MANAGER_SILENT_MS) this.#late.delete(nodeId);
+    return this.#late.keys().take(MAX_LATE_NODES).toArray();
   }
 
   /** Records that a node was added to the store. Its timeout starts with the next decision. */
@@ -287,7 +299,13 @@ export class Liveness {
     return loads;
   }
 
-  #named(session: NodeSession, manager: Reporter, view: ReadView, nowMs: number): boolean {
+  #named(
+    session: NodeSession,
+    manager: Reporter,
+    isFrozen: boolean,
+    view: ReadView,
+    nowMs: number,
+  ): boolean {
     const node = view.get('node', session.nodeId);
     const atMs = nowMs - Math.max(0, session.silentMs);
     const seen = this.#seen(session.nodeId, nowMs);
@@ -306,7 +324,9 @@ export class Liveness {
     const moment = { nowMs, periodMs: this.#periodMs, index: view.index };
     if (!session.vouched && !session.probing) seen.contact = heardAt(seen.contact, atMs, moment);
     // The probes that a frozen host has acknowledged no longer count.
-    const isRetracted = known?.manager === manager && isFrozen(view, manager.id, session.nodeId);
+    const isRetracted = known?.manager === manager && isFrozen;
+    if (session.probing && session.hasResponder) this.#late.set(session.nodeId, nowMs);
+    else this.#late.delete(session.nodeId);
     seen.heard = {
       atMs: isRetracted ? atMs : Math.max(atMs, known?.atMs ?? atMs),
       manager,
@@ -317,7 +337,8 @@ export class Liveness {
     };
     if (known?.isSteady && known.manager === manager)
       seen.rhythm.punctualUntil(seen.heard.atMs, this.#periodMs);
-    seen.rhythm.heard(seen.heard.atMs, this.#periodMs);
+    // An acknowledged probe is no late heartbeat, and must not lengthen the timeout of a host that turns out to be frozen.
+    if (!session.probing) seen.rhythm.heard(seen.heard.atMs, this.#periodMs);
     const { roundTripMs } = session;
     if (roundTripMs !== undefined) seen.slowLink = { roundTripMs, atMs };
     else if (atMs - (seen.slowLink?.atMs ?? atMs) > SLOW_LINK_TTL_MS) seen.slowLink = undefined;

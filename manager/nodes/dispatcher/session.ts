@@ -4,6 +4,7 @@ import type {
   Heartbeat,
   LogSubscriptionChange,
   NodeLoad,
+  ReportAck,
   SessionUpdate,
   TopicsHello,
 } from '../../../shared/gen/shoal/v1/dispatcher.ts';
@@ -32,7 +33,7 @@ export type SessionDeps = Readonly<{
   /** Returns the time since this manager last reached the leader. */
   leaderSilentMs?: () => number;
   /** Returns the nodes whose hosts the agent should probe. */
-  toProbe?: () => string[];
+  toProbe?: () => Pick<ReportAck, 'missing' | 'late'>;
   /** Returns the next encoded message about the images that services need, if there is one. */
   nextImages?: () => Uint8Array | undefined;
 }>;
@@ -53,6 +54,8 @@ export class DispatcherSession {
   load: NodeLoad | undefined;
   /** The round-trip time that the agent has measured. Undefined on a fast local network. */
   roundTripMs: number | undefined;
+  /** Whether the last heartbeat has reported a running `shoal-responder`. */
+  hasResponder = false;
   readonly #clock: Clock;
   readonly #update: () => SessionUpdate;
   readonly #leaderSilentMs: () => number;
@@ -114,7 +117,7 @@ export class DispatcherSession {
    * Records a heartbeat and acknowledges it immediately, which shows the agent that its manager is alive. Returns true
    * if the applied revision or the network fault changed.
    */
-  beat({ appliedRevision, networkFault, load, roundTripMs }: Heartbeat): boolean {
+  beat({ appliedRevision, networkFault, load, roundTripMs, hasResponder }: Heartbeat): boolean {
     const hasChanged =
       appliedRevision !== this.#appliedRevision || networkFault !== this.#networkFault;
     // The revision can decrease, because a restored cluster continues from an earlier store index.
@@ -122,6 +125,7 @@ export class DispatcherSession {
     this.#networkFault = networkFault;
     this.load = load;
     this.roundTripMs = roundTripMs;
+    this.hasResponder = hasResponder ?? false;
     this.#isDue ||= this.#clock.monotonicMs() - this.#assignedAtMs >= DEFERRED_INTERVAL_MS;
     this.#isAckPending = true;
     this.#wakeup.notify();
@@ -250,11 +254,9 @@ export class DispatcherSession {
     if (this.#isAckPending) {
       this.#isAckPending = false;
       const leaderSilentMs = this.#leaderSilentMs();
-      const nodeIds = this.#toProbe?.() ?? [];
-      const missing = nodeIds.length > 0 ? { nodeIds } : undefined;
       return encodeMessage({
         $case: 'ack',
-        value: { sequence: this.#acknowledged, leaderSilentMs, missing },
+        value: { sequence: this.#acknowledged, leaderSilentMs, ...this.#toProbe?.() },
       });
     }
     if (this.#isUpdatePending) {

@@ -153,8 +153,8 @@ test.serial(
         await world.runFor(100);
       return { direct, reportMs, relayed: await probesPerSecond() };
     };
-    t.deepEqual(await observe(false), { direct: 6, reportMs: 4_600, relayed: 6 });
-    t.deepEqual(await observe(true), { direct: 0, reportMs: 4_600, relayed: 2 });
+    t.deepEqual(await observe(false), { direct: 6, reportMs: 4_500, relayed: 6 });
+    t.deepEqual(await observe(true), { direct: 0, reportMs: 4_500, relayed: 2 });
   },
 );
 

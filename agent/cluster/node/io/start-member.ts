@@ -586,7 +586,7 @@ export async function startMember(
     managers: directory,
     handler: {
       ...handler,
-      missing: (nodeIds) => dataPlane.paths.watch(nodeIds),
+      probe: (nodes) => dataPlane.paths.watch(nodes),
       connected(isConnected) {
         handler.connected(isConnected);
         dataPlane.paths.setConnected(isConnected);
@@ -598,6 +598,7 @@ export async function startMember(
     log: log.with({ part: 'session' }),
     description: description(),
     address: advertised.host,
+    hasResponder: () => dataPlane.hasResponder,
     load() {
       const load = readLoad();
       const cores = (host.resources?.nanoCpus ?? 0) / NANO_CPUS_PER_CPU;

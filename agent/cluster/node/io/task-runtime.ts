@@ -200,6 +200,7 @@ export function createTaskRuntime(
     },
     probe: (...request) => probeTask(probePaths, ...request),
     send: (samples) => managers?.sendSamples(samples),
+    onTraffic: () => dataPlane.paths.noteTraffic(),
   });
   const tasks = new TaskManager({
     runtime: eventedRuntime(parts.runtime, parts.events),
@@ -279,7 +280,10 @@ export function createTaskRuntime(
     clock: systemClock,
     log: log.with({ part: 'tasks' }),
   });
-  dataPlane.paths.onChange(() => tasks.setSilentHosts(dataPlane.paths.silent));
+  dataPlane.paths.onChange(() => {
+    tasks.setSilentHosts(dataPlane.paths.silent);
+    proxy.setSilentHosts(dataPlane.paths.silent);
+  });
   return { tasks, dataPlane, proxy };
 }
 

@@ -139,6 +139,11 @@ export class LinuxDataPlane extends NetworkController {
     this.#unlisten = options.rules?.listen((change) => this.rulesChanged(change));
   }
 
+  /** Whether a process beside this host's containers answers the probes of other hosts. */
+  get hasResponder(): boolean {
+    return this.#responder?.isRunning ?? false;
+  }
+
   /** Resolves a name as the task would. */
   lookup(taskId: string, question: Readonly<{ name: string; type: string }>): DnsAnswer {
     return this.#directory.lookup(taskId, question);

@@ -6,6 +6,8 @@ import { TOOL_ENV } from '../../kernel/io/run.ts';
 import { VXLAN_LINK } from '../../model/names.ts';
 
 const RESTART = { firstMs: 100, lastMs: 30_000 };
+/** Time that a new process is allowed for opening its socket. */
+const START_MS = 2_000;
 
 /** The command that starts `shoal-responder` beside the containers, so that it outlives shoald. */
 export type ResponderCommand = (args: readonly string[]) => readonly [string, ...string[]];
@@ -16,6 +18,7 @@ export class Responder {
   readonly #backoff = new Backoff(RESTART);
   #netnsPath: string | undefined;
   #child: ChildProcess | undefined;
+  #startedMs = 0;
   #restart: Timer | undefined;
 
   constructor(deps: Readonly<{ command: ResponderCommand; clock: Clock; log: Log }>) {
@@ -24,6 +27,11 @@ export class Responder {
 
   get netnsPath(): string | undefined {
     return this.#netnsPath;
+  }
+
+  /** Whether other hosts can expect the process to answer. */
+  get isRunning(): boolean {
+    return this.#child !== undefined && this.#deps.clock.monotonicMs() - this.#startedMs > START_MS;
   }
 
   /** Sets the namespace of the network to answer on. With undefined, the process is no longer restarted. */
@@ -38,7 +46,7 @@ export class Responder {
   #start(netnsPath: string): void {
     const { command, clock, log } = this.#deps;
     const [program, ...args] = command([netnsPath, VXLAN_LINK]);
-    const startedMs = clock.monotonicMs();
+    this.#startedMs = clock.monotonicMs();
     const child = startProcess(program, args, {
       detached: true,
       stdio: ['ignore', 'ignore', 'inherit'],
@@ -50,7 +58,7 @@ export class Responder {
       if (this.#child !== child) return;
       this.#child = undefined;
       if (failure !== undefined) log.warn('shoal-responder exited, restarting', { failure });
-      if (clock.monotonicMs() - startedMs > RESTART.lastMs) this.#backoff.reset();
+      if (clock.monotonicMs() - this.#startedMs > RESTART.lastMs) this.#backoff.reset();
       this.#restart = clock.after(this.#backoff.next(), () => this.#start(netnsPath));
     };
     child.once('error', ({ message }) => restart(message));

@@ -33,6 +33,7 @@ import type { Capacity } from './staging.ts';
 import type { Tables } from './tables.ts';
 import type { Files, Haproxy, ProxyProcess } from './types.ts';
 import { requireSupported } from './version.ts';
+import { replayableConnections, type TaskConnection } from './waiting-requests.ts';
 
 type Options = Omit<ProcessOptions, 'haproxy'> &
   QueueLoopOptions &
@@ -41,6 +42,8 @@ type Options = Omit<ProcessOptions, 'haproxy'> &
     sockets: Sockets;
     files: Files;
     digest: Digest;
+    /** Aborts the connections at the proxy's sockets, and returns their number. */
+    abort: (connections: readonly TaskConnection[]) => Promise<number>;
     onHeld: () => void;
     onProblem: (problem: string | undefined) => void;
     clock: Clock;
@@ -141,6 +144,7 @@ export class HaproxyController implements Haproxy {
       this.#desired.state.update(update, this.#worker && this.#capacityOf(this.#worker));
       this.#desired.certificates.update(update);
       await this.#reconcile(this.#desired);
+      await this.#repeatRequests(update);
     });
     const done = this.#startSlowWork();
     const error = waitFor === 'all' ? await done : undefined;
@@ -211,6 +215,23 @@ export class HaproxyController implements Haproxy {
       if (this.#saveTimer !== undefined) this.#trySave();
     });
     await Promise.all([this.#slowWork, this.#watchdog]);
+  }
+
+  /** Moves the safe requests that wait for silent hosts to other tasks. After a failure, they wait until their task is gone. */
+  async #repeatRequests({ services }: ProxyUpdate): Promise<void> {
+    const { abort, log } = this.#options;
+    if (this.#worker === undefined) return;
+    const addresses = new Set(services.values().flatMap((each) => each?.silentAddresses ?? []));
+    try {
+      const connections = await replayableConnections(this.#run, this.#worker, addresses);
+      if (connections.length === 0) return;
+      const count = await abort(connections);
+      log.info('repeating the requests that wait for a silent node', { connections: count });
+    } catch (error) {
+      log.warn('cannot repeat the requests that wait for a silent node', {
+        error: messageOf(error),
+      });
+    }
   }
 
   /** Takes over the backend assignments and the certificates of a running process, if there is one. */

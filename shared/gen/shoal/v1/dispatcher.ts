@@ -348,7 +348,11 @@ export interface Heartbeat {
     | number
     | undefined;
   /** The nodes of `ReportAck.missing` whose responder has answered a probe since the last heartbeat. */
-  responding?: NodeIds | undefined;
+  responding?:
+    | NodeIds
+    | undefined;
+  /** True if `shoal-responder` runs on this host. The host is then frozen if only its kernel answers probes. */
+  hasResponder?: boolean | undefined;
 }
 
 export interface NodeIds {
@@ -491,7 +495,11 @@ export interface ReportAck {
     | number
     | undefined;
   /** Nodes whose session has just ended. Only the agent on the manager's host receives them, and probes their hosts. */
-  missing?: NodeIds | undefined;
+  missing?:
+    | NodeIds
+    | undefined;
+  /** The nodes of `LivenessResponse.late`. The same agent receives them, and reports the frozen ones in its description. */
+  late?: NodeIds | undefined;
 }
 
 /** The items that a node needs, by key. The manager sends the complete set first, and then incremental changes. */
@@ -3560,6 +3568,7 @@ function createBaseHeartbeat(): Heartbeat {
     load: undefined,
     roundTripMs: undefined,
     responding: undefined,
+    hasResponder: undefined,
   };
 }
 
@@ -3579,6 +3588,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.responding !== undefined) {
       NodeIds.encode(message.responding, writer.uint32(42).fork()).join();
+    }
+    if (message.hasResponder !== undefined) {
+      writer.uint32(160).bool(message.hasResponder);
     }
     return writer;
   },
@@ -3636,6 +3648,14 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             message.responding = NodeIds.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.hasResponder = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3660,6 +3680,7 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     message.responding = (object.responding !== undefined && object.responding !== null)
       ? NodeIds.fromPartial(object.responding)
       : undefined;
+    message.hasResponder = object.hasResponder ?? undefined;
     return message;
   },
 };
@@ -4672,7 +4693,7 @@ export const HostUser: MessageFns<HostUser> = {
 };
 
 function createBaseReportAck(): ReportAck {
-  return { sequence: 0, leaderSilentMs: undefined, missing: undefined };
+  return { sequence: 0, leaderSilentMs: undefined, missing: undefined, late: undefined };
 }
 
 export const ReportAck: MessageFns<ReportAck> = {
@@ -4685,6 +4706,9 @@ export const ReportAck: MessageFns<ReportAck> = {
     }
     if (message.missing !== undefined) {
       NodeIds.encode(message.missing, writer.uint32(26).fork()).join();
+    }
+    if (message.late !== undefined) {
+      NodeIds.encode(message.late, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -4726,6 +4750,14 @@ export const ReportAck: MessageFns<ReportAck> = {
             message.missing = NodeIds.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.late = NodeIds.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4748,6 +4780,7 @@ export const ReportAck: MessageFns<ReportAck> = {
     message.missing = (object.missing !== undefined && object.missing !== null)
       ? NodeIds.fromPartial(object.missing)
       : undefined;
+    message.late = (object.late !== undefined && object.late !== null) ? NodeIds.fromPartial(object.late) : undefined;
     return message;
   },
 };

@@ -88,7 +88,11 @@ export interface NodeSession {
     | boolean
     | undefined;
   /** True if the agent is late, and the manager is still waiting for the result of a TCP probe. */
-  probing?: boolean | undefined;
+  probing?:
+    | boolean
+    | undefined;
+  /** The value in the agent's last heartbeat. Set only with `probing`. */
+  hasResponder?: boolean | undefined;
 }
 
 export interface LivenessDigest {
@@ -148,7 +152,11 @@ export interface LivenessResponse {
     | boolean
     | undefined;
   /** The nodes whose manager has just stopped reporting. Their shoald can be restarting, so the receiver probes them. */
-  missing?: NodeIds | undefined;
+  missing?:
+    | NodeIds
+    | undefined;
+  /** The nodes that have a responder and whose heartbeats are late. Their hosts can be frozen, so the receiver probes them. */
+  late?: NodeIds | undefined;
 }
 
 export interface NodeSamples {
@@ -659,6 +667,7 @@ function createBaseNodeSession(): NodeSession {
     roundTripMs: undefined,
     steady: undefined,
     probing: undefined,
+    hasResponder: undefined,
   };
 }
 
@@ -696,6 +705,9 @@ export const NodeSession: MessageFns<NodeSession> = {
     }
     if (message.probing !== undefined) {
       writer.uint32(88).bool(message.probing);
+    }
+    if (message.hasResponder !== undefined) {
+      writer.uint32(160).bool(message.hasResponder);
     }
     return writer;
   },
@@ -801,6 +813,14 @@ export const NodeSession: MessageFns<NodeSession> = {
             message.probing = reader.bool();
             continue;
           }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.hasResponder = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -831,6 +851,7 @@ export const NodeSession: MessageFns<NodeSession> = {
     message.roundTripMs = object.roundTripMs ?? undefined;
     message.steady = object.steady ?? undefined;
     message.probing = object.probing ?? undefined;
+    message.hasResponder = object.hasResponder ?? undefined;
     return message;
   },
 };
@@ -1246,7 +1267,7 @@ export const SteadySessions: MessageFns<SteadySessions> = {
 };
 
 function createBaseLivenessResponse(): LivenessResponse {
-  return { continuesSeries: undefined, missing: undefined };
+  return { continuesSeries: undefined, missing: undefined, late: undefined };
 }
 
 export const LivenessResponse: MessageFns<LivenessResponse> = {
@@ -1256,6 +1277,9 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
     }
     if (message.missing !== undefined) {
       NodeIds.encode(message.missing, writer.uint32(18).fork()).join();
+    }
+    if (message.late !== undefined) {
+      NodeIds.encode(message.late, writer.uint32(162).fork()).join();
     }
     return writer;
   },
@@ -1289,6 +1313,14 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
             message.missing = NodeIds.decode(reader, reader.uint32());
             continue;
           }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.late = NodeIds.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1310,6 +1342,7 @@ export const LivenessResponse: MessageFns<LivenessResponse> = {
     message.missing = (object.missing !== undefined && object.missing !== null)
       ? NodeIds.fromPartial(object.missing)
       : undefined;
+    message.late = (object.late !== undefined && object.late !== null) ? NodeIds.fromPartial(object.late) : undefined;
     return message;
   },
 };

@@ -34,6 +34,7 @@ for (const [what, facts, expected] of CASES) {
     const targetOf = (nodeId: string) => ({
       host: Host.fromPartial({ nodeId, hostname: `host ${nodeId}` }),
       isEncrypted: false,
+      isIngress: true,
       networkIds: [],
     });
     const problem = servingProblem({

@@ -4,6 +4,7 @@ import {
   type ProxyControllerDeps,
 } from '../../../../agent/cluster/proxy/controller.ts';
 import { AssignmentSet } from '../../../../agent/cluster/task/assignment-set.ts';
+import { NO_SILENT_HOSTS } from '../../../../agent/network/model/paths.ts';
 import type { ProxyBinding } from '../../../../agent/network/proxy/attachment.ts';
 import type { ProxyUpdate } from '../../../../agent/network/proxy/types.ts';
 import { sleepOrAbort } from '../../../../shared/clock.ts';
@@ -140,6 +141,7 @@ async function createHost(running?: ProxyBinding) {
     },
     node: { nodeId: 'here', localRange: '169.254.96.0/19' },
     send: (samples) => host.sent.push(samples),
+    onTraffic: () => undefined,
     clock,
     log: silentLog,
   };
@@ -174,6 +176,23 @@ test('the proxy runs, and timers exist, only while the node has routes', async (
   await assign(3, [settings(), routes('a')].map(removal));
   t.deepEqual([host.running, host.isAttached, clock.timers], [undefined, false, 0]);
   t.deepEqual(host.reported, [1, 2, 3]);
+});
+
+test('the proxy receives the addresses of the tasks on silent hosts, also if no endpoint changes', async (t) => {
+  const { host, controller, assign } = await createHost();
+  const silence = async (kind: 'plain' | 'encrypted') => {
+    host.updates.length = 0;
+    controller.setSilentHosts({ ...NO_SILENT_HOSTS, [kind]: new Set(['n2']) });
+    await settle();
+    return host.updates.flatMap(({ services }) =>
+      Array.from(services, ([id, service]) => [id, service?.silentAddresses]),
+    );
+  };
+  const lost = ['a2', 'a3'].map((id) => endpoint(id, false, 'in', 'n2'));
+  await assign(1, [...ROUTED, ...lost, endpoint('a4', false), routes('b'), endpoint('b5')]);
+  t.deepEqual(await silence('encrypted'), [], 'the ingress network takes the other path');
+  t.deepEqual(await silence('plain'), [['a', ['10.0.0.2', '10.0.0.3']]]);
+  t.deepEqual(await silence('plain'), []);
 });
 
 test('the applied revision waits for the proxy, and changes are batched meanwhile', async (t) => {

@@ -21,6 +21,7 @@ test('waiting requests cause an early sample, and tasks are still observed once 
     },
     isRunning: () => true,
     send: () => sentAtMs.push(clock.monotonicMs() - startMs),
+    onTraffic: () => undefined,
     onBroken: () => t.fail(),
     clock,
     log: silentLog,
@@ -40,6 +41,7 @@ test('an idle proxy sends every third sample, and all of them for 70 s after tra
   const startMs = clock.monotonicMs();
   const second = () => (clock.monotonicMs() - startMs) / 1_000;
   const sent: number[] = [];
+  const withTraffic: number[] = [];
   const reporter = new ProxyReporter({
     proxy: {
       sample: async () => ({ windowMs: 1, routes: second() === 8 ? [RouteSample.create()] : [] }),
@@ -52,12 +54,14 @@ test('an idle proxy sends every third sample, and all of them for 70 s after tra
     },
     isRunning: () => true,
     send: () => sent.push(second()),
+    onTraffic: () => withTraffic.push(second()),
     onBroken: () => t.fail(),
     clock,
     log: silentLog,
   });
   await clock.advance(87_000);
   await reporter.close();
+  t.deepEqual(withTraffic, [8]);
   const afterTraffic = Array.from({ length: 71 }, (_, index) => 8 + index);
   t.deepEqual(sent, [1, 4, 7, ...afterTraffic, 81, 84, 86, 87]);
 });

@@ -100,12 +100,12 @@ test('a watched host is reported while its responder answers, also without endpo
   const reported: string[] = [];
   prober.onResponding((nodeIds) => reported.push(...nodeIds));
   await clock.advance(5_001);
-  // The answer of n1 to the last round is still unread, and says nothing about the time since.
+  // The answer of n1 to the last round is still unread, and does not show its state since then.
   net.peers.set(1, 'kernel');
-  prober.watch(['n1', 'n3']);
-  await clock.advance(1_200);
+  prober.watch({ missing: ['n1', 'n3'], late: ['n2'] });
+  await clock.advance(700);
   t.deepEqual(reported.splice(0), ['n3']);
-  prober.watch([]);
+  prober.watch({ missing: [], late: [] });
   await clock.advance(3_000);
   t.deepEqual(reported, []);
 });
@@ -116,21 +116,106 @@ test('a watched host is probed also by a node that sees no service', async (t) =
   prober.onResponding((nodeIds) => {
     for (const id of nodeIds) reported.add(id);
   });
-  prober.watch(['n2']);
+  prober.watch({ missing: ['n2'], late: [] });
   await clock.advance(1_200);
   t.deepEqual([...reported], ['n2']);
 });
 
-test('a host is silent within 3.2 s, and returns within 2.3 s', async (t) => {
+for (const [peer, expected] of [
+  ['works', ['', '', '']],
+  ['kernel', ['n2', 'n2', 'n2']],
+  ['silent', ['n2', '', '']],
+] as const) {
+  test(`a late host that was never probed has a result within 1.2 s: ${peer}`, async (t) => {
+    const { prober, net, clock, silent } = cluster(3, { tasks: [], hasServices: false });
+    net.peers.set(2, peer);
+    prober.watch({ missing: [], late: ['n2'] });
+    await clock.advance(1_200);
+    t.deepEqual(silent(), [...expected]);
+  });
+}
+
+test('a node without services probes a late host for as long as it is frozen', async (t) => {
+  const { prober, net, clock, silent } = cluster(3, { tasks: [], hasServices: false });
+  const acknowledge = async (times: number) => {
+    for (let count = 0; count < times; count++) {
+      await clock.advance(1_500);
+      prober.watch({ missing: [], late: [] });
+    }
+  };
+  net.peers.set(2, 'kernel');
+  prober.watch({ missing: [], late: ['n2'] });
+  await acknowledge(5);
+  t.is(silent()[2], 'n2');
+  net.peers.clear();
+  await acknowledge(2);
+  t.deepEqual([silent()[2], clock.timers], ['', 0]);
+});
+
+test('a late host is not frozen if only its kernel answers on an encrypted network', async (t) => {
+  const { prober, net, clock } = cluster(3, { tasks: [2], secure: [0, 1] });
+  for (let second = 0; second < 10; second++) {
+    await clock.advance(1_000);
+    prober.watch({ missing: [], late: ['n1'] });
+  }
+  t.is(net.changes, 0);
+});
+
+test('a host is silent within 2.3 s, and returns within 1.6 s', async (t) => {
   const { net, clock, silent } = cluster(3, { tasks: [1, 2] });
   await clock.advance(5_001);
   net.peers.set(1, 'silent');
-  await clock.advance(3_200);
+  await clock.advance(2_300);
   t.deepEqual(silent(), ['n1', '', '']);
   net.peers.clear();
-  await clock.advance(2_300);
+  await clock.advance(1_600);
   t.deepEqual(silent(), ['', '', '']);
   t.is(net.changes, 2);
+});
+
+for (const peer of ['silent', 'kernel'] as const) {
+  test(`with traffic, a host is silent within 1.5 s, but not in a pause of 1 s: ${peer}`, async (t) => {
+    const { prober, net, clock, silent } = cluster(3, { tasks: [1, 2] });
+    const isSilentAfter = async (startMs: number, durationMs: number) => {
+      prober.noteTraffic();
+      await clock.advance(startMs);
+      const { changes } = net;
+      net.peers.set(1, peer);
+      await clock.advance(durationMs);
+      const isSilent = silent()[0] === 'n1';
+      net.peers.clear();
+      await clock.advance(2_000);
+      t.is(net.changes - changes, isSilent ? 2 : 0);
+      return isSilent;
+    };
+    for (let startMs = 3_001; startMs < 3_250; startMs += 31) {
+      t.false(await isSilentAfter(startMs, 1_000));
+      t.true(await isSilentAfter(startMs, 1_500));
+    }
+  });
+}
+
+for (const roundTripMs of [1, 400]) {
+  test(`a node returns to one probe per second after its traffic, with a round trip of ${roundTripMs} ms`, async (t) => {
+    const { prober, net, clock } = cluster(2, { tasks: [1] });
+    net.roundTripMs = roundTripMs;
+    prober.noteTraffic();
+    await clock.advance(15_500);
+    net.sent = 0;
+    await clock.advance(10_000);
+    t.is(net.sent, 10);
+  });
+}
+
+test('a frozen host stays frozen for a minute of heartbeats, however often it is probed', async (t) => {
+  const { prober, net, clock, silent } = cluster(3, { tasks: [1, 2] });
+  await clock.advance(5_000);
+  net.peers.set(1, 'kernel');
+  for (let second = 0; second < 55; second++) {
+    prober.noteTraffic();
+    await clock.advance(1_000);
+  }
+  t.deepEqual([silent()[2], net.changes], ['n1', 1]);
 });
 
 test("a host's kernel is asked only while its responder does not answer", async (t) => {
@@ -142,16 +227,16 @@ test("a host's kernel is asked only while its responder does not answer", async 
   t.is(net.kernelAnswers, 10);
 });
 
-test('a host has just answered only shortly after a round has read its answer', async (t) => {
+test('a host has just answered until it misses a probe', async (t) => {
   const { prober, net, clock } = cluster(4, { tasks: [1, 2] });
   const answered = () => ['n1', 'n2', 'n3'].filter((nodeId) => prober.hasJustAnswered(nodeId));
   net.peers.set(2, 'kernel');
   await clock.advance(5_005);
   t.deepEqual(answered(), ['n1', 'n2']);
-  await clock.advance(600);
-  t.deepEqual(answered(), []);
   net.peers.set(1, 'silent');
-  await clock.advance(1_400);
+  await clock.advance(995);
+  t.deepEqual(answered(), ['n1', 'n2']);
+  await clock.advance(1_000);
   t.deepEqual(answered(), ['n2']);
 });
 

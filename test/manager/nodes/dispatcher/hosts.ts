@@ -1,6 +1,7 @@
 import type { ManagerLink } from '../../../../agent/cluster/session/link.ts';
 import { ManagerDirectory } from '../../../../agent/cluster/session/managers.ts';
 import { AgentSession } from '../../../../agent/cluster/session/session.ts';
+import type { WatchedNodes } from '../../../../agent/network/paths/prober.ts';
 import { Dispatcher } from '../../../../manager/nodes/dispatcher/dispatcher.ts';
 import { LeaderLiveness } from '../../../../manager/nodes/dispatcher/leader-liveness.ts';
 import { peerKey } from '../../../../manager/nodes/dispatcher/tcp-table.ts';
@@ -37,6 +38,8 @@ export type HostsOptions = Readonly<{
   /** If true, the leader sees Raft traffic from the managers that are alive. */
   hasRaftActivity?: boolean;
   heartbeatPeriodMs?: number;
+  /** Gives every host a responder, and receives the nodes that an agent is asked to probe. */
+  probe?: (nodeId: string, nodes: WatchedNodes) => void;
 }>;
 
 /** TCP and TLS send this many messages before the first byte of a session arrives. */
@@ -116,7 +119,14 @@ export async function openHosts(
   seed: number,
   workers: readonly string[],
   startAt: (nodeId: string) => string | undefined,
-  { slow, tableReadMs, handshakeMs, hasRaftActivity, heartbeatPeriodMs = 1_000 }: HostsOptions = {},
+  {
+    slow,
+    tableReadMs,
+    handshakeMs,
+    hasRaftActivity,
+    heartbeatPeriodMs = 1_000,
+    probe,
+  }: HostsOptions = {},
 ) {
   const ids = ['m1', 'm2', ...workers];
   const spec = { ...clusterFixture().spec, dispatcherHeartbeatNs: heartbeatPeriodMs * 1e6 };
@@ -271,7 +281,12 @@ export async function openHosts(
     const session: AgentSession = new AgentSession({
       link: linkOf(nodeId),
       managers: directory,
-      handler: { ...handler, assignments: ({ revision }) => session.applied(revision) },
+      handler: {
+        ...handler,
+        assignments: ({ revision }) => session.applied(revision),
+        probe: (nodes) => probe?.(nodeId, nodes),
+      },
+      hasResponder: () => probe !== undefined,
       clock: threadOf(nodeId),
       random,
       log: silentLog,
@@ -305,6 +320,7 @@ export async function openHosts(
     withoutDigests,
     /** Returns the nodes that have a session on the manager. */
     nodesOf: (managerId: string) => dispatchers.get(managerId)?.nodes() ?? [],
+    threadOf,
     /** Blocks the host's thread for the given duration. */
     stall: (nodeId: string, durationMs: number) => threadOf(nodeId).stall(durationMs),
     /** Kills the host silently. Messages in flight to or from it are lost. */

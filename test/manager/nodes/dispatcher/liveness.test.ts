@@ -474,17 +474,39 @@ test('a manager that stays behind delays the detection of a dead node in proport
   );
 });
 
-test('the acknowledged probes of a host no longer count once its manager reports it as frozen', (t) => {
-  const verdictWith = (nodeIds: string[]) => {
+test('the acknowledged probes of a host no longer count once a manager that is up reports it as frozen', (t) => {
+  const verdictWith = (reporter: Parameters<typeof nodeFixture>[0], nodeIds = ['n1']) => {
     const store = storeOf({ n1: READY });
     const status = { state: READY, address: '10.0.0.1' };
     const description = { frozenNodes: { nodeIds } };
-    applyDirect(store, [createAction('node', nodeFixture({ id: 'm1', status, description }))]);
+    const node = nodeFixture({ id: 'm2', status, description, ...reporter });
+    applyDirect(store, [createAction('node', node)]);
     const liveness = new Liveness();
     for (let atMs = 0; atMs <= 3_500; atMs += 500)
-      liveness.digest(digest('m1', { m1: 0, n1: atMs < 3_500 ? 0 : atMs }), store, atMs);
-    return verdict(liveness, store, 3_500);
+      liveness.digest(digest('m1', { m2: 0, n1: atMs < 3_500 ? 0 : atMs }), store, atMs);
+    return verdict(liveness, store, 3_500).includes('n1 DOWN');
   };
-  t.deepEqual(verdictWith([]), []);
-  t.deepEqual(verdictWith(['n1']), ['n1 DOWN']);
+  const manager = { managerStatus: { raftId: 'm2' } };
+  t.true(verdictWith(manager));
+  t.false(verdictWith(manager, []));
+  t.false(verdictWith({}), 'a worker is not trusted');
+  t.false(verdictWith({ ...manager, status: { state: NodeState.DOWN } }));
+});
+
+test('a late node is listed for probes only while its manager reports it with a responder', (t) => {
+  const store = storeOf({ n1: READY, n2: READY, n3: READY });
+  const liveness = new Liveness();
+  const late = { probing: true, hasResponder: true };
+  const report = (atMs: number, ...sessions: object[]) => {
+    liveness.digest(LivenessDigest.fromPartial({ managerId: 'm1', sessions }), store, atMs);
+    return liveness.lateNodes(atMs);
+  };
+  const all = [
+    { nodeId: 'n1', ...late },
+    { nodeId: 'n2', ...late },
+    { nodeId: 'n3', probing: true },
+  ];
+  t.deepEqual(report(0, ...all), ['n1', 'n2']);
+  t.deepEqual(report(500, { nodeId: 'n1' }), ['n2']);
+  t.deepEqual(report(1_500), []);
 });

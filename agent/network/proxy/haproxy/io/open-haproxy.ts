@@ -4,7 +4,9 @@ import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
 import type { Clock } from '../../../../../shared/clock.ts';
 import type { Log } from '../../../../../shared/log.ts';
+import { parseIp } from '../../../../../shared/model/network/cidr.ts';
 import { readTextOrEmpty } from '../../../../host/process/io/processes.ts';
+import { destroySockets } from '../../../connections/io/destroy-sockets.ts';
 import { BacklogClient } from '../../backlog/io/client.ts';
 import { RequestQueue } from '../../queue/request-queue.ts';
 import { HaproxyController } from '../controller.ts';
@@ -12,6 +14,7 @@ import { layoutOf } from '../layout.ts';
 import type { QueueRule } from '../queue-loop.ts';
 import { MAX_FILES } from '../share-rules.ts';
 import type { Files, Haproxy, ProxyProcess } from '../types.ts';
+import type { TaskConnection } from '../waiting-requests.ts';
 import { unixSockets } from './sockets.ts';
 
 const MAX_THREADS = 8;
@@ -46,8 +49,18 @@ export function openHaproxy(options: Options): Haproxy {
     backlogs: new BacklogClient(options.netnsPath, options.clock),
     sockets: unixSockets,
     files,
+    abort: (connections) => abortIn(options.netnsPath, connections),
     digest: (text) => hash('sha256', text).slice(0, 24),
   });
+}
+
+function abortIn(netnsPath: string, connections: readonly TaskConnection[]): Promise<number> {
+  const keys = new Set(
+    connections.map((each) => `${each.sourcePort} ${parseIp(each.address)?.value} ${each.port}`),
+  );
+  return destroySockets(netnsPath, ({ sourcePort, destination, destinationPort }) =>
+    keys.has(`${sourcePort} ${destination.value} ${destinationPort}`),
+  );
 }
 
 function fileLimit(): number {
