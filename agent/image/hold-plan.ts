@@ -5,7 +5,7 @@ import { findImage, holdKeyOf, holdName, isPlaceholder, type NamedImage } from '
 export type NeededImage = Readonly<{
   /** Whether some node reports that the image is in no registry. */
   isUnpublished: boolean;
-  /** Whether the managers have asked this node to keep a copy. */
+  /** Whether the managers have asked this node to keep a copy of an image that is in no registry. */
   isCopiedHere: boolean;
 }>;
 

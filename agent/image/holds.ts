@@ -53,6 +53,12 @@ export class ImageHolds {
     return unpublishedHolds((await this.#deps.names.read()).named);
   }
 
+  /** Returns the sorted keys of all held images. */
+  async keys(): Promise<string[]> {
+    const { named } = await this.#deps.names.read();
+    return named.flatMap(({ name }) => holdKeyOf(name) ?? []).sort();
+  }
+
   /** Reports whether a service needs an image that was built or loaded on a node, and not pulled from a registry. */
   async isUnpublished(digest: string): Promise<boolean> {
     if (this.#needed?.get(digest)?.isUnpublished) return true;

@@ -82,7 +82,14 @@ export class ContainerdImages implements Images {
     this.#store = store;
     this.#local = local;
     this.#registries = registries;
-    this.#puller = new ImagePuller({ ...common, registries, unpacker, transfers, downloads });
+    this.#puller = new ImagePuller({
+      ...common,
+      registries,
+      unpacker,
+      transfers,
+      downloads,
+      space: options.space,
+    });
     this.#pusher = new ImagePusher({ ...common, registries, uploads: new Limiter(maxUploads) });
     this.#archives = new ImageArchives(common);
     this.#uploads = new ImageUploads({ ...common, registries, disposable });
@@ -140,6 +147,10 @@ export class ContainerdImages implements Images {
 
   ensure(...args: Parameters<ImagePuller['ensure']>) {
     return this.#puller.ensure(...args);
+  }
+
+  ensureSpare(...args: Parameters<ImagePuller['ensureSpare']>) {
+    return this.#puller.ensureSpare(...args);
   }
 
   pull(...args: Parameters<ImagePuller['pull']>) {

@@ -10,7 +10,7 @@ import {
 import { isShoalError, messageOf } from '../../shared/errors.ts';
 import { PULLED_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
-import { DiskSpaceError } from '../host/disk/free-space.ts';
+import { DiskSpaceError, type FreeSpace } from '../host/disk/free-space.ts';
 import { noSuchImage, notPulled } from './catalog.ts';
 import type { ImageNames } from './image-names.ts';
 import type { ImageStore } from './io/image-store.ts';
@@ -37,6 +37,7 @@ type ImagePullerDeps = Readonly<{
   transfers: Transfers;
   downloads: Limiter | undefined;
   unpacker: ImageUnpacker;
+  space: FreeSpace;
 }>;
 
 /** Timeout for checking an image's tag with the registry, which delays the start of a task. */
@@ -54,6 +55,7 @@ export class ImagePuller {
   readonly #transfers: Transfers;
   readonly #downloads: Limiter | undefined;
   readonly #unpacker: ImageUnpacker;
+  readonly #spareSpace: FreeSpace;
   readonly #pulls = new SingleFlight<Image>();
 
   constructor(deps: ImagePullerDeps) {
@@ -67,6 +69,7 @@ export class ImagePuller {
     this.#transfers = deps.transfers;
     this.#downloads = deps.downloads;
     this.#unpacker = deps.unpacker;
+    this.#spareSpace = deps.space.forSpareData();
   }
 
   /** Returns the local image, pulling it first if it is missing. Concurrent calls for one image share a pull. */
@@ -120,6 +123,24 @@ export class ImagePuller {
     }
   }
 
+  /**
+   * Like `ensure`, but for an image that no task of this host needs yet. It uses only spare disk space. Tasks do not share this
+   * pull, because it has no login and a stricter limit.
+   */
+  async ensureSpare(reference: string, signal: AbortSignal, peers: ImagePeers): Promise<Image> {
+    return (
+      (await this.#local.forService(reference)) ??
+      this.pull(reference, {
+        onProgress: () => undefined,
+        signal,
+        neighbours: peers,
+        keepsFreeSpace: true,
+        space: this.#spareSpace,
+        checksOnce: true,
+      })
+    );
+  }
+
   async pull(
     raw: string,
     options: Readonly<{
@@ -129,6 +150,7 @@ export class ImagePuller {
       signal: AbortSignal;
       neighbours?: ImagePeers | undefined;
       keepsFreeSpace?: boolean | undefined;
+      space?: FreeSpace;
       checksOnce?: boolean;
     }>,
   ): Promise<Image> {
@@ -159,6 +181,7 @@ export class ImagePuller {
         platform,
         downloads: this.#downloads,
         keepsFreeSpace: options.keepsFreeSpace,
+        space: options.space,
         checksOnce: options.checksOnce,
         onFound,
         onProgress: onLayer,

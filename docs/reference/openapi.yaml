@@ -10127,7 +10127,7 @@ components:
                       - peer-at-risk
                       - peers-unobserved
                       - image-source
-                      - image-refused
+                      - image-unpinned
                       - no-proxy
                       - route-auth
                       - dns-unmanaged

@@ -22,7 +22,6 @@ import { newestFirst } from '../../shared/model/service/task-order.ts';
 import { clusterMounts } from '../../shared/model/volume/cluster-mounts.ts';
 import { NodeFinder } from '../model/nodes/node-finder.ts';
 import { isDown, takesNewTasks } from '../model/nodes/node-state.ts';
-import { ownEndpoints } from '../model/nodes/own-endpoints.ts';
 import { activeDns, addressesOfNode, recordAddresses, servingNodes } from '../model/routes/dns.ts';
 import {
   addressStatusOf,
@@ -98,7 +97,6 @@ export function factsOf(
     view,
     fits,
     inventories: new ServerInventories(view, searchedIds, fresh),
-    endpointOf: ownEndpoints(view, nodes),
     voters: voters.length,
     /** A manager that does not respond to the leader, although its node is up. */
     unreachable: voters.find((node) => !isDown(node) && silent.includes(node.id))?.id,
@@ -213,7 +211,7 @@ function ofTask(facts: Facts, service: Service, task: Task): (Tie | Doubt)[] {
   const { nodeId } = task;
   // A global service already runs on every node that it can use.
   const canMove = task.slot > 0 && possibleNodes(facts, service).some(({ id }) => id !== nodeId);
-  const lacksImage = soleImageHolders(view, service).includes(nodeId);
+  const lacksImage = soleImageHolders(view, service, nodeId).includes(nodeId);
   const causes = [
     ...(needed.includes(nodeId) ? (['quorum'] as const) : []),
     ...(canMove ? [] : (['placement'] as const)),
@@ -234,7 +232,7 @@ function ofTask(facts: Facts, service: Service, task: Task): (Tie | Doubt)[] {
   return [
     ...(fit?.uncertain.has(service.id) ? [doubt('competes', subject)] : []),
     ...(hasHostPorts ? [doubt('host-ports', subject)] : []),
-    ...pullDoubts(facts, service, task),
+    ...pullDoubts(facts, service, nodeId),
   ];
 }
 
@@ -262,6 +260,7 @@ function ofService(facts: Facts, { service, dataDoubts, isMissing }: Member): (T
   return [
     ...(only && !second ? [only.id] : []).map(tie('placement')),
     ...(startsLater ? soleImageHolders(view, service) : []).map(tie('image')),
+    ...(startsLater ? pullDoubts(facts, service) : []),
     ...holders.map(tie('quorum')),
     ...view
       .byKey('location', 'service', name)

@@ -1,5 +1,5 @@
 import { digestOfName } from '../../shared/docker/reference.ts';
-import type { ReleaseSpec, Service } from '../../shared/gen/shoal/v1/objects.ts';
+import type { ReleaseSpec, Service, TaskSpec } from '../../shared/gen/shoal/v1/objects.ts';
 import { preStartSteps } from '../../shared/model/service/pre-start.ts';
 
 type Specs = Readonly<Partial<Pick<Service, 'spec' | 'previousSpec' | 'workingVersion'>>>;
@@ -17,6 +17,19 @@ export function imagesOfService({ spec, previousSpec, workingVersion }: Specs): 
 /** Returns the `ServiceImage.key` of each image of a service. */
 export function imageKeys(service: Specs): string[] {
   return imagesOfService(service).map((reference) => digestOfName(reference) ?? reference);
+}
+
+/** Returns the specs with which tasks of a service can start. An update can fall back to the last working version. */
+export function runningTaskSpecs({ spec, workingVersion }: Specs): TaskSpec[] {
+  return [spec, workingVersion?.spec].flatMap((each) =>
+    each?.task?.container?.image ? each.task : [],
+  );
+}
+
+/** Returns the `ServiceImage.key` of the image of a task's container. */
+export function imageKeyOfTask(task: TaskSpec | undefined): string {
+  const reference = task?.container?.image ?? '';
+  return digestOfName(reference) ?? reference;
 }
 
 /** Returns the `ServiceImage.key` of each image of a spec that a release retains. */

@@ -11,7 +11,7 @@ import {
   isLeftCopy,
 } from '../../shared/model/volume/copy-records.ts';
 import { holdersOf } from '../../shared/replication/record.ts';
-import { imageKeys, retainedImageKeys } from './image-keys.ts';
+import { imageKeyOfTask, imageKeys, retainedImageKeys, runningTaskSpecs } from './image-keys.ts';
 import { claimedRoutes, routeDomainKeys, routeKeys } from './route-keys.ts';
 import type { IndexNames, TableName, Tables } from './types.ts';
 
@@ -36,6 +36,7 @@ export const INDEXES: {
     nodeLabel: ({ spec }) => labelKeys(spec?.labels),
     role: ({ spec }) => [spec?.role === NodeRole.MANAGER ? 'manager' : 'worker'],
     image: ({ description }) => description?.images?.unpublished ?? [],
+    storedImage: ({ description }) => description?.images?.stored ?? [],
     raft: ({ managerStatus }) => (managerStatus === undefined ? [] : ['member']),
     overlay: ({ description }) => (description?.overlayReach ? ['outward-only'] : []),
     oomKills: ({ description }) => [
@@ -57,6 +58,7 @@ export const INDEXES: {
       return name === undefined ? [] : [name];
     },
     image: imageKeys,
+    runningImage: (service) => runningTaskSpecs(service).map(imageKeyOfTask),
     config: ({ spec, previousSpec, workingVersion }) =>
       [spec, previousSpec, workingVersion?.spec].flatMap(
         (each) => each?.task?.container?.configs.map(({ configId }) => configId) ?? [],

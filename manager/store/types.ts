@@ -57,6 +57,7 @@ export interface IndexNames extends Record<TableName, string> {
    * only key of `raft` is `member`. `wireguardAddress` is the data path address of a node that has a WireGuard key.
    * `oomKills` has the IDs of the services with a recent OOM kill on the node.
    * `image` has the digests of the node's images that are in no registry. The only key of `overlay` is `outward-only`.
+   * `storedImage` has the keys of the node's other images that services run.
    * `listener` has the ports on which the host's own programs listen, such as `tcp/22`.
    */
   node:
@@ -68,6 +69,7 @@ export interface IndexNames extends Record<TableName, string> {
     | 'overlay'
     | 'wireguardAddress'
     | 'image'
+    | 'storedImage'
     | 'oomKills'
     | 'listener'
     | 'meshNumber';
@@ -76,6 +78,7 @@ export interface IndexNames extends Record<TableName, string> {
    * has each host name with and without its path, and `ANY_ROUTE`. `routeDomain` has the wildcard that matches each
    * host name, and `routeSecret` has the names of the routes' secrets. `volume` has the sources of the cluster mounts.
    * `image` has the image keys, and `config` has the config ids, of both the current and the previous spec.
+   * `runningImage` has the image keys with which tasks can start now.
    * `authTarget` has the names of the services that authenticate the routes' requests, and `networkOf` has the name of
    * the service whose network namespace the tasks join.
    */
@@ -87,6 +90,7 @@ export interface IndexNames extends Record<TableName, string> {
     | 'publishMode'
     | 'networkOf'
     | 'image'
+    | 'runningImage'
     | 'config'
     | 'route'
     | 'routeDomain'

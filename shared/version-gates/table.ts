@@ -88,6 +88,15 @@ const TABLE = {
     requiredInLog: false,
     requiresAllNodes: true,
   },
+  'image-copies': {
+    title: 'a second copy of images from registries',
+    usage:
+      'Automatic. Until all managers and two nodes support the feature, only images that are in no registry are copied to a second node.',
+    since: '0.8.0',
+    // An older manager would drop the nodes' reports, and an older node would report its copy as being in no registry.
+    detect: {},
+    requiredInLog: false,
+  },
   'deployment-messages': {
     title: 'a sink that announces deployments',
     usage: '`shoal alert sink add --deployments`, or the setting `deployments` of a sink.',

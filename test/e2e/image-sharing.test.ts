@@ -1,5 +1,5 @@
 // Checks that an image on one host runs on all hosts without a registry, even if the sending host fails during the
-// transfer.
+// transfer, and that a failover needs no registry.
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -8,13 +8,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
+import type { ServerLossJson } from '../../shared/docker/api/server-loss.ts';
 import { busyboxRootfs } from '../support/containerd.ts';
 import {
   startCountingProxy,
   startDockerRegistry,
   uploadImages,
 } from '../support/docker-registry.ts';
-import { FakeRegistry } from '../support/fake-registry.ts';
+import { FakeRegistry, refuse } from '../support/fake-registry.ts';
 import { testProgram } from '../support/programs.ts';
 import { type Host, TestCluster, until } from './support/cluster.ts';
 
@@ -303,3 +304,59 @@ test.serial(
     t.is(await usersBuilds(), before, "the copies of a user's builds stay");
   },
 );
+
+test.serial('a task with a private image fails over after its login has expired', async (t) => {
+  const [manager, runner, spare] = [cluster.host(1), cluster.host(2), cluster.host(3)];
+  const registry = await new FakeRegistry().start(manager.address.replace(/\d+$/, '254'));
+  t.teardown(() => registry.stop());
+  const tar = Buffer.concat(await Array.fromAsync(busyboxRootfs()));
+  const config = { Cmd: ['sleep', '900'], Labels: { private: '1' } };
+  registry.image('1', [{ tar, gzip: gzipSync(tar, { level: 1 }) }], config);
+  let login = `Basic ${Buffer.from('job:token').toString('base64')}`;
+  registry.fault = ({ headers }, response) =>
+    headers.authorization !== login &&
+    refuse(response, 401, 'UNAUTHORIZED', 'expired', { 'www-authenticate': 'Basic realm="r"' });
+  const allow = (host: Host) => cluster.ok(manager, 'node update --label-add app=1', host.name);
+  const tagsOn = (host: Host) =>
+    cluster.ok(host, 'images -a --filter label=private --format {{.Tag}}');
+  const reasons = async () => {
+    const { body } = await cluster.api(manager, 'GET', '/cluster/server-loss?stack=app&unknown=1');
+    return (body as ServerLossJson[])[0]?.Reasons?.map(({ Code }) => Code) ?? [];
+  };
+
+  // The task has only one active node. Of the other two, the copy prefers the one that meets the constraint.
+  await allow(runner);
+  await allow(spare);
+  await cluster.ok(manager, 'node update --availability pause', spare.name);
+  await cluster.ok(manager, 'node update --availability pause', manager.name);
+  const spec = {
+    Name: 'app_web',
+    Labels: { 'com.docker.stack.namespace': 'app' },
+    TaskTemplate: {
+      ContainerSpec: { Image: `${registry.host}/private/web:1` },
+      Placement: { Constraints: ['node.labels.app==1'] },
+    },
+  };
+  const auth = Buffer.from('{"username":"job","password":"token"}').toString('base64url');
+  const created = await cluster.api(manager, 'POST', '/services/create', spec, {
+    headers: { 'x-registry-auth': auth },
+  });
+  t.is(created.status, 201, created.text);
+  const [first] = await cluster.running(manager, 'app_web', 1);
+  login = 'expired';
+  await until('a copy on a second node', async () => (await tagsOn(spare)) !== '');
+  t.deepEqual([await tagsOn(spare), await tagsOn(manager)], ['<none>', '']);
+
+  // Only the first host can take the task, so it has to fetch the image from the copy.
+  await cluster.ok(manager, 'node update --availability active --label-add app=1', manager.name);
+  await until(
+    'the managers to count the copy',
+    async () => !(await reasons()).includes('image-source'),
+  );
+  await cluster.local('kill', '--host', runner.name);
+  await until('the task to run on the first host', async () =>
+    (await cluster.ok(manager, 'ps')).includes('sleep 900'),
+  );
+  const tasks = await cluster.tasks(manager, 'app_web', []);
+  t.is(tasks.filter(({ ID }) => ID !== first?.ID).length, 1, 'the first replacement has started');
+});

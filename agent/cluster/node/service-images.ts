@@ -8,12 +8,13 @@ import { sameValue } from '../../../shared/model/equal.ts';
 import type { DisposableImages, LocalUses } from '../../image/disposable.ts';
 import type { NeededImage } from '../../image/hold-plan.ts';
 import type { ImageHolds } from '../../image/holds.ts';
+import { ImageCopier, PULLED_COPIES, UNPUBLISHED_COPIES } from './image-copier.ts';
 
 export type ServiceImageKeeperDeps = Readonly<{
   nodeId: string;
   holds: Pick<
     ImageHolds,
-    'setNeeded' | 'onImagesChanged' | 'reconcile' | 'unpublished' | 'releaseAll'
+    'setNeeded' | 'onImagesChanged' | 'reconcile' | 'unpublished' | 'keys' | 'releaseAll'
   >;
   disposable: Pick<DisposableImages, 'digests' | 'collect'>;
   localUses: LocalUses;
@@ -25,29 +26,30 @@ export type ServiceImageKeeperDeps = Readonly<{
   log: Log;
 }>;
 
-/** Delay before a copy. The other nodes that have the image report it during this time, which can cancel the copy. */
-const COPY_DELAY_MS = 2_000;
-const MAX_RETRY_MS = 300_000;
 const HOLD_RETRY_MS = 10_000;
 /** How long an image counts as disposable after it has left the list, because a download can finish later. */
 const LATE_DOWNLOAD_MS = 3_600_000;
-/** Maximum number of digests in the node's description, which is stored in the Raft log. */
+/** Maximum length of each list in the node's description, which is stored in the Raft log. */
 const MAX_REPORTED = 2_000;
 
 /**
- * Follows the managers' list of the images that services need. Holds those that this host has, reports which of them
- * are in no registry, and downloads the copies that the managers assign to this node. Removes the disposable images that
+ * Follows the managers' list of the images that services need. Holds and reports those that this host
+ * has, and downloads the copies that the managers assign to this node. Removes the disposable images that
  * have left the list.
  */
 export class ServiceImageKeeper {
   readonly #deps: ServiceImageKeeperDeps;
   readonly #needed = new Map<string, NeededImage>();
   readonly #toCopy = new Map<string, ServiceImage>();
+  /** The keys that have `wantsReport`. */
+  readonly #toReport = new Set<string>();
+  readonly #unpublishedCopier: ImageCopier;
+  readonly #pulledCopier: ImageCopier;
   /** The digests that nodes have reported as disposable, with the time at which a collection first found them unneeded. */
   readonly #disposable = new Map<string, number | undefined>();
   /** The messages of an update that has not ended yet. */
   #parts: ServiceImages[] = [];
-  #report: NodeImages = { unpublished: [], disposable: [] };
+  #report: NodeImages = { unpublished: [], disposable: [], stored: [], failedCopies: [] };
   /** Whether the current session has delivered the complete list. */
   #hasList = false;
   /** The last time at which the leader was known to be in contact with this node. Like `#collectAtMs`, it is monotonic. */
@@ -55,13 +57,18 @@ export class ServiceImageKeeper {
   #collectAtMs = Number.POSITIVE_INFINITY;
   #collectionDue = new AbortController();
   #holdsChanged = new AbortController();
-  #copiesChanged = new AbortController();
 
   constructor(deps: ServiceImageKeeperDeps) {
     this.#deps = deps;
+    const onChange = () => {
+      const failed = [...this.#unpublishedCopier.failed, ...this.#pulledCopier.failed];
+      this.#update({ failedCopies: failed.sort().slice(0, MAX_REPORTED) });
+    };
+    this.#unpublishedCopier = new ImageCopier(UNPUBLISHED_COPIES, { ...deps, onChange });
+    this.#pulledCopier = new ImageCopier(PULLED_COPIES, { ...deps, onChange });
   }
 
-  /** The digests of the needed images that this host has and that are in no registry. */
+  /** The needed images that this host has, and the copies that have failed. */
   get report(): NodeImages {
     return this.#report;
   }
@@ -82,20 +89,24 @@ export class ServiceImageKeeper {
   receive(message: ServiceImages): void {
     this.#parts.push(message);
     if (message.more) return;
-    const copiesBefore = [...this.#toCopy.values()];
     if (message.complete) {
       this.#hasList = true;
       this.#needed.clear();
       this.#toCopy.clear();
+      this.#toReport.clear();
     }
     for (const { changed, removed } of this.#parts.splice(0)) {
       for (const key of removed) {
         this.#needed.delete(key);
         this.#toCopy.delete(key);
+        this.#toReport.delete(key);
       }
       for (const image of changed) {
         const isCopiedHere = image.copyTo.includes(this.#deps.nodeId);
-        this.#needed.set(image.key, { isUnpublished: image.isUnpublished, isCopiedHere });
+        const { isUnpublished } = image;
+        this.#needed.set(image.key, { isUnpublished, isCopiedHere: isCopiedHere && isUnpublished });
+        if (image.wantsReport) this.#toReport.add(image.key);
+        else this.#toReport.delete(image.key);
         if (image.isDisposable) this.#disposable.set(image.key, undefined);
         else this.#disposable.delete(image.key);
         if (isCopiedHere) this.#toCopy.set(image.key, image);
@@ -104,21 +115,23 @@ export class ServiceImageKeeper {
     }
     this.#deps.holds.setNeeded(this.#needed);
     this.#holdsChanged.abort();
-    if (!sameValue(copiesBefore, [...this.#toCopy.values()])) this.#copiesChanged.abort();
+    const copies = [...this.#toCopy.values()];
+    this.#unpublishedCopier.assign(copies.filter(({ isUnpublished }) => isUnpublished));
+    this.#pulledCopier.assign(copies.filter(({ isUnpublished }) => !isUnpublished));
   }
 
   /** Runs until the signal aborts. The holds stay afterwards. */
   async run(signal: AbortSignal): Promise<void> {
     const wake = () => {
       this.#holdsChanged.abort();
-      this.#copiesChanged.abort();
       this.#collectionDue.abort();
     };
     signal.addEventListener('abort', wake, { once: true });
     const unsubscribe = this.#deps.holds.onImagesChanged(() => this.#holdsChanged.abort());
     await Promise.all([
       this.#followHolds(signal),
-      this.#followCopies(signal),
+      this.#unpublishedCopier.run(signal),
+      this.#pulledCopier.run(signal),
       this.#collect(signal),
     ]);
     unsubscribe();
@@ -130,18 +143,24 @@ export class ServiceImageKeeper {
   }
 
   async #followHolds(signal: AbortSignal): Promise<void> {
-    const { holds, disposable, onChange, clock, log } = this.#deps;
+    const { holds, disposable, clock, log } = this.#deps;
     while (!signal.aborted) {
       this.#holdsChanged = new AbortController();
       const changed = this.#holdsChanged.signal;
       this.#collectNoLaterThan(clock.monotonicMs());
       try {
         await holds.reconcile();
-        const before = this.#report;
         const unpublished = (await holds.unpublished()).slice(0, MAX_REPORTED);
         const digests = await disposable.digests();
-        this.#report = { unpublished, disposable: unpublished.filter((each) => digests.has(each)) };
-        if (!sameValue(before, this.#report)) onChange();
+        const listed = new Set(unpublished);
+        const stored = (await holds.keys())
+          .filter((key) => this.#toReport.has(key) && !listed.has(key))
+          .slice(0, MAX_REPORTED);
+        this.#update({
+          unpublished,
+          disposable: unpublished.filter((each) => digests.has(each)),
+          stored,
+        });
         await aborted(changed);
       } catch (error) {
         log.warn('failed to update the holds of service images', { error: messageOf(error) });
@@ -184,24 +203,10 @@ export class ServiceImageKeeper {
     this.#collectAtMs = Math.min(this.#collectAtMs, atMs);
   }
 
-  async #followCopies(signal: AbortSignal): Promise<void> {
-    const { copy, clock, log } = this.#deps;
-    let delayMs = COPY_DELAY_MS;
-    while (!signal.aborted) {
-      this.#copiesChanged = new AbortController();
-      const changed = this.#copiesChanged.signal;
-      if (this.#toCopy.size === 0) await aborted(changed);
-      else await sleepOrAbort(clock, delayMs, changed);
-      if (changed.aborted) await sleepOrAbort(clock, COPY_DELAY_MS, signal);
-      for (const image of [...this.#toCopy.values()]) {
-        if (signal.aborted) return;
-        if (!this.#toCopy.has(image.key) || this.#report.unpublished.includes(image.key)) continue;
-        await copy(image, signal).catch((error: unknown) => {
-          const fields = { image: image.reference, error: messageOf(error) };
-          if (!signal.aborted) log.warn('failed to copy an image that is in no registry', fields);
-        });
-      }
-      delayMs = changed.aborted ? COPY_DELAY_MS : Math.min(2 * delayMs, MAX_RETRY_MS);
-    }
+  /** Publishes the lists that have changed. */
+  #update(lists: Partial<NodeImages>): void {
+    const before = this.#report;
+    this.#report = { ...before, ...lists };
+    if (!sameValue(before, this.#report)) this.#deps.onChange();
   }
 }

@@ -64,9 +64,19 @@ export class FreeSpace {
   /** The collection in progress, and the result of the last one, by device. */
   readonly #running = new Map<number, Promise<void>>();
   readonly #last = new Map<number, Readonly<{ atMs: number; freeBytes: number }>>();
+  readonly #isSpare: boolean;
 
-  constructor(deps: FreeSpaceDeps) {
+  constructor(deps: FreeSpaceDeps, isSpare = false) {
     this.#deps = deps;
+    this.#isSpare = isSpare;
+  }
+
+  /**
+   * Returns the check for data that is only stored as a precaution. It removes nothing, and leaves as much space as a collection
+   * frees. Such data therefore never starts a collection, and never makes a disk nearly full.
+   */
+  forSpareData(): FreeSpace {
+    return new FreeSpace(this.#deps, true);
   }
 
   /** Registers a function that frees space on the disk of `directory`. */
@@ -78,7 +88,14 @@ export class FreeSpace {
   /** Returns the space of a path's disk, with the amounts that writes must leave free. */
   of(path: string) {
     const disk = this.#deps.read(path);
-    return { ...disk, ...keptFree(disk, this.#deps.settings) };
+    const kept = keptFree(disk, this.#deps.settings);
+    if (!this.#isSpare) return { ...disk, ...kept };
+    const { bytes, inodes } = nearlyFullLevels(disk, this.#deps.settings);
+    return {
+      ...disk,
+      keptBytes: Math.ceil(Math.max(bytes, kept.keptBytes) * COLLECT_UNTIL),
+      keptInodes: Math.ceil(Math.max(inodes, kept.keptInodes) * COLLECT_UNTIL),
+    };
   }
 
   /** Returns the maximum size of a store in `directory`. */

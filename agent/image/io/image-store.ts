@@ -50,6 +50,8 @@ export type LayerWork = Readonly<{
   lease: string;
   /** Whether unpacking stops with `resource-exhausted` when the disk becomes nearly full. */
   keepsFreeSpace?: boolean;
+  /** Replaces the store's check of free space for `keepsFreeSpace`. */
+  space?: FreeSpace | undefined;
 }>;
 
 const MAX_CACHED = 512;
@@ -189,29 +191,31 @@ export class ImageStore {
   }
 
   /** Returns a view of the content store whose writes fail before the disk becomes too full. */
-  checkedContent(): ReturnType<ContentStore['keepingFreeSpace']> {
-    return this.content.keepingFreeSpace(this.#space);
+  checkedContent(space = this.#space): ReturnType<ContentStore['keepingFreeSpace']> {
+    return this.content.keepingFreeSpace(space);
   }
 
   /** Returns a view of the store whose `unpack` throws `resource-exhausted` when the disk becomes nearly full. */
-  keepingFreeSpace(): Pick<ImageStore, 'snapshotter' | 'content' | 'unpack' | 'repair'> {
+  keepingFreeSpace(
+    space = this.#space,
+  ): Pick<ImageStore, 'snapshotter' | 'content' | 'unpack' | 'repair'> {
     return {
       snapshotter: this.snapshotter,
       content: this.content,
       unpack: (manifest, diffIds, lease, signal, onLayer) =>
-        this.unpack(manifest, diffIds, lease, signal, onLayer, true),
+        this.unpack(manifest, diffIds, lease, signal, onLayer, space),
       repair: this.repair.bind(this),
     };
   }
 
-  /** Creates the missing snapshots of an image, lowest layer first. Each layer's digest is verified. */
+  /** Creates the missing snapshots of an image, lowest layer first. Each layer's digest is verified. `space` limits the writes. */
   async unpack(
     manifest: Manifest,
     diffIds: readonly string[],
     lease: string,
     signal: AbortSignal,
     onLayer: (layer: Descriptor, step: 'extracting' | 'done') => void = () => undefined,
-    keepsFreeSpace = false,
+    space?: FreeSpace,
   ): Promise<void> {
     if (manifest.layers.length !== diffIds.length) {
       throw new ShoalError(
@@ -223,7 +227,15 @@ export class ImageStore {
     for (const [index, layer] of manifest.layers.entries()) {
       const name = chain[index] ?? '';
       const parent = index === 0 ? '' : (chain[index - 1] ?? '');
-      const work = { name, parent, layer, diffId: diffIds[index] ?? '', lease, keepsFreeSpace };
+      const work = {
+        name,
+        parent,
+        layer,
+        diffId: diffIds[index] ?? '',
+        lease,
+        keepsFreeSpace: space !== undefined,
+        space,
+      };
       await this.unpackLayer(work, signal, () => onLayer(layer, 'extracting'));
       onLayer(layer, 'done');
     }
@@ -353,7 +365,12 @@ export class ImageStore {
         );
       // The size of a blob does not limit the space of its files, which can be compressed, sparse or tiny.
       const { applied } = await (work.keepsFreeSpace
-        ? this.#space.watch(await this.content.directory(), 'the image', undefined, apply)
+        ? (work.space ?? this.#space).watch(
+            await this.content.directory(),
+            'the image',
+            undefined,
+            apply,
+          )
         : apply());
       if (applied?.digest !== diffId) {
         throw new ShoalError(

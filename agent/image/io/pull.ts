@@ -1,7 +1,7 @@
 import { finishOrCancelAll } from '../../../shared/async/finish-all.ts';
 import { Limiter } from '../../../shared/async/limiter.ts';
 import { ShoalError } from '../../../shared/errors.ts';
-import { DiskSpaceError } from '../../host/disk/free-space.ts';
+import { DiskSpaceError, type FreeSpace } from '../../host/disk/free-space.ts';
 import { configLabels, indexLabels, manifestLabels } from '../gc-labels.ts';
 import {
   type ConfigDocument,
@@ -46,6 +46,8 @@ export async function pullImage(
     transfer?: Transfer | undefined;
     /** Whether the pull fails before the disk becomes too full. */
     keepsFreeSpace?: boolean | undefined;
+    /** Replaces the store's check of free space for `keepsFreeSpace`. The pull then also checks before it downloads a layer. */
+    space?: FreeSpace | undefined;
     /** Skips the repair of layers that were checked before. A power loss ends this process, so it cannot have damaged them. */
     checksOnce?: boolean | undefined;
     /** Called once the manifest has been found, before any progress is reported. */
@@ -54,8 +56,8 @@ export async function pullImage(
     signal: AbortSignal;
   }>,
 ): Promise<Pulled> {
-  const { lease, platform, transfer, keepsFreeSpace, onProgress, signal } = options;
-  const content = keepsFreeSpace ? store.checkedContent() : store.content;
+  const { lease, platform, transfer, keepsFreeSpace, space, onProgress, signal } = options;
+  const content = keepsFreeSpace ? store.checkedContent(space) : store.content;
   const top = await withRetries(() => source.top(signal), signal);
   const { manifest, fetched, index } = await chooseManifest(source, top, platform, signal);
   options.onFound(top.descriptor.digest);
@@ -119,6 +121,9 @@ export async function pullImage(
 
   const width = options.downloads ?? new Limiter(PARALLEL);
   const unpacked = await store.unpackedDepth(chain);
+  // A new layer is stored as a blob and as files, which are rarely smaller than the blob.
+  const newBytes = 2 * manifest.layers.slice(unpacked).reduce((sum, { size }) => sum + size, 0);
+  await space?.require(await store.content.directory(), 'the image', newBytes);
   await finishOrCancelAll(signal, (within) => {
     const downloads = manifest.layers.map(async (layer, at) => {
       const id = shortId(layer.digest);
@@ -136,7 +141,7 @@ export async function pullImage(
     return [...downloads, repair];
   });
   const done = new Set(manifest.layers.slice(0, unpacked));
-  const unpacker = keepsFreeSpace ? store.keepingFreeSpace() : store;
+  const unpacker = keepsFreeSpace ? store.keepingFreeSpace(space) : store;
   await unpacker.unpack(manifest, document.diffIds, lease, signal, (layer, step) => {
     if (done.has(layer)) return;
     const status = step === 'extracting' ? 'Extracting' : 'Pull complete';

@@ -126,11 +126,11 @@ export class ImageTrust implements ImageGate {
 
   /**
    * Caches the signatures of a newly pulled image if a policy may need them. The pull's credentials are no longer
-   * available when a container is created. An image with `neighbours` is in no registry, so its signatures come from
+   * available when a container is created. An image with `neighbours` is a copy, so its signatures come from
    * other nodes.
    */
   async cacheSignatures(
-    { image, name, auth, neighbours }: Candidate,
+    { image, name, auth, neighbours }: Signed,
     signal: AbortSignal,
   ): Promise<void> {
     if (this.#deps.policies().every(({ policy }) => policy.signedBy.length === 0)) return;

@@ -1,6 +1,12 @@
-import { type Node, NodeAvailability, NodeState } from '../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Placement,
+} from '../../../shared/gen/shoal/v1/objects.ts';
 import { isCordoned, phaseOf } from '../../../shared/maintenance/plan.ts';
 import { meetsConstraints, parseConstraints } from '../../../shared/model/service/constraint.ts';
+import { hasPlatform } from './platform.ts';
 
 export { isDown } from '../../../shared/model/node/down.ts';
 
@@ -35,6 +41,11 @@ export function meets(constraints: readonly string[], node: Node): boolean {
   } catch {
     return false; // the control API rejects invalid constraints
   }
+}
+
+/** Reports whether a node meets the constraints of a placement, and has one of its platforms. */
+export function meetsPlacement(placement: Placement | undefined, node: Node): boolean {
+  return meets(placement?.constraints ?? [], node) && hasPlatform(node, placement?.platforms ?? []);
 }
 
 /** Returns what a maintenance plan is doing to the node, from the moment it begins until the node has restarted. */

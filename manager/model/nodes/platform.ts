@@ -10,6 +10,10 @@ export function hasPlatform({ description }: Node, platforms: readonly Platform[
   return platforms.length === 0 || platforms.some(matches);
 }
 
+export function architectureOf({ description }: Node): string {
+  return normalArchitecture(description?.platform?.architecture ?? '');
+}
+
 export function normalArchitecture(architecture: string): string {
   const name = architecture.toLowerCase();
   if (name === 'x86_64') return 'amd64';

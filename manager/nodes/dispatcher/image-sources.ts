@@ -8,6 +8,7 @@ import { isWanted } from '../../../shared/model/service/task-state.ts';
 import { type Random, randomInt } from '../../../shared/random.ts';
 import { displayName } from '../../model/find.ts';
 import { isHeld, takesTraffic } from '../../model/nodes/items.ts';
+import { architectureOf } from '../../model/nodes/platform.ts';
 import type { ReadView } from '../../store/types.ts';
 import { planImage } from './image-copies.ts';
 import { standbyTasks } from './standby-tasks.ts';
@@ -75,7 +76,7 @@ export function imageSources(
 }
 
 /**
- * Returns the peers from which a node can fetch its copy of an image that is in no registry. Throws ShoalError
+ * Returns the peers from which a node can fetch its copy of an image. Throws ShoalError
  * `permission-denied` unless the node is meant to copy the image.
  */
 export function copySources(
@@ -98,11 +99,15 @@ export function copySources(
   return { digest, holders: pickHolders(holders, random), managers, puller: '', downHolders };
 }
 
-/** Returns the addresses of the other live nodes that report an image that is in no registry. */
+/** Returns the addresses of the other live nodes that report an image. A pull stores only the platform of its own node. */
 function reportersOf(view: ReadView, digest: string, nodeId: string): string[] {
-  return view
-    .byKey('node', 'image', digest)
-    .flatMap((node) => (node.id === nodeId ? [] : (addressOf(node) ?? [])));
+  const own = view.get('node', nodeId);
+  const pullers = view
+    .byKey('node', 'storedImage', digest)
+    .filter((node) => own && architectureOf(node) === architectureOf(own));
+  return [...view.byKey('node', 'image', digest), ...pullers].flatMap((node) =>
+    node.id === nodeId ? [] : (addressOf(node) ?? []),
+  );
 }
 
 /** Returns the names of some nodes that have reported the image, and are down. */

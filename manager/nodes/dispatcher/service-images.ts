@@ -3,7 +3,7 @@ import type { Node } from '../../../shared/gen/shoal/v1/objects.ts';
 import { sameValue } from '../../../shared/model/equal.ts';
 import { imageKeys, retainedImageKeys } from '../../store/image-keys.ts';
 import type { ChangeBatch, ReadView } from '../../store/types.ts';
-import { copyFactsOf, planImage } from './image-copies.ts';
+import { copiesPulled, copyFactsOf, planImage } from './image-copies.ts';
 import { encodeMessage } from './wire.ts';
 
 /** Maximum number of changes in the log. A session that is further behind receives the complete list. */
@@ -22,10 +22,12 @@ export class ServiceImageFeed {
   /** The keys of the most recent changes. The last entry has the position `#position`. */
   readonly #log: string[] = [];
   #position = 0;
+  #copiesPulled: boolean;
   readonly #encoded = new Map<number | undefined, readonly Uint8Array[]>();
 
   constructor(view: ReadView) {
     this.#view = view;
+    this.#copiesPulled = copiesPulled(view);
     const keys = [
       ...[...view.all('service')].flatMap(imageKeys),
       ...[...view.all('releaseSpec')].flatMap(retainedImageKeys),
@@ -53,6 +55,13 @@ export class ServiceImageFeed {
       }
     }
     if (haveNodesChanged) keys.push([...this.#lackingCopies]);
+    if (
+      changes.some(({ table }) => table === 'node') &&
+      this.#copiesPulled !== copiesPulled(this.#view)
+    ) {
+      this.#copiesPulled = !this.#copiesPulled;
+      keys.push([...this.#images.keys()]);
+    }
     const before = this.#position;
     for (const key of new Set(keys.flat())) this.#refresh(key);
     return this.#position !== before;
@@ -103,8 +112,11 @@ export class ServiceImageFeed {
   }
 }
 
-/** Maps each digest that a node reports to whether the image is disposable. */
-function imagesOfNode(node: Node | undefined): ReadonlyMap<string, boolean> {
-  const disposable = new Set(node?.description?.images?.disposable);
-  return new Map(node?.description?.images?.unpublished.map((key) => [key, disposable.has(key)]));
+/** Maps each key in a node's report to the names of the lists that have it. */
+function imagesOfNode(node: Node | undefined): ReadonlyMap<string, string> {
+  const lists = new Map<string, string>();
+  for (const list of ['unpublished', 'disposable', 'stored', 'failedCopies'] as const)
+    for (const key of node?.description?.images?.[list] ?? [])
+      lists.set(key, `${lists.get(key) ?? ''} ${list}`);
+  return lists;
 }

@@ -50,7 +50,7 @@ export type DoubtCode =
   | 'peer-at-risk'
   | 'peers-unobserved'
   | 'image-source'
-  | 'image-refused'
+  | 'image-unpinned'
   | 'no-proxy'
   | 'route-auth'
   | 'dns-unmanaged'

@@ -6,12 +6,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import anyTest, { type TestFn } from 'ava';
 import type { ContainerdImages } from '../../../agent/image/images.ts';
+import type { ImagePeers } from '../../../agent/image/peers/types.ts';
 import type { ImageProgress } from '../../../agent/image/types.ts';
+import { MIB } from '../../../shared/docker/units.ts';
 import { isShoalError } from '../../../shared/errors.ts';
 import { soon } from '../../support/container-host.ts';
 import { TestContainerd } from '../../support/containerd.ts';
+import { fakeSpace } from '../../support/disk.ts';
 import { startDockerRegistry, uploadImages } from '../../support/docker-registry.ts';
 import { FakeRegistry, layer, refuse, sha256 } from '../../support/fake-registry.ts';
+import { partialFake } from '../../support/partial-fake.ts';
 
 const test = anyTest as TestFn;
 let daemon: TestContainerd;
@@ -498,4 +502,38 @@ test.serial('invalid and oversized manifests are rejected', async (t) => {
       tag,
     );
   }
+});
+
+test.serial('a spare copy is refused on a disk that still has space for a task', async (t) => {
+  // This disk is nearly full at 300 MiB, and a spare copy must leave 375 MiB.
+  const disk = { totalBytes: 2000 * MIB, freeBytes: 376 * MIB };
+  const host = daemon.images(
+    {},
+    daemon.client(),
+    fakeSpace(() => disk),
+  );
+  const peers = partialFake<ImagePeers>({ locate: async () => undefined });
+  const publish = async (tag: string) => {
+    const large = await layer(tag, randomBytes(MIB).toString('hex'));
+    const { digest } = registry.image(tag, [large]);
+    return { name: `${registry.host}/team/spare@${digest}`, blob: sha256(large.gzip) };
+  };
+  const NO_SPACE = /^resource-exhausted: not enough disk space for the image: 375 MiB must/;
+
+  const first = await publish('1');
+  t.regex(await refused(host.ensureSpare(first.name, soon(), peers)), NO_SPACE);
+  t.is(registry.count(first.blob), 0, 'the sizes in the manifest were checked first');
+
+  // Another writer uses the space during the download.
+  disk.freeBytes = 500 * MIB;
+  registry.fault = ({ url }) => {
+    if (url?.endsWith(first.blob)) disk.freeBytes = 370 * MIB;
+    return false;
+  };
+  t.regex(await refused(host.ensureSpare(first.name, soon(), peers)), NO_SPACE);
+  await t.notThrowsAsync(host.ensure(first.name, undefined, soon(), peers));
+
+  disk.freeBytes = 500 * MIB;
+  const second = await publish('2');
+  t.like(await host.ensureSpare(second.name, soon(), peers), { tags: [], isLocallyCreated: false });
 });

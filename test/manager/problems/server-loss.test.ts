@@ -33,7 +33,8 @@ import { clusterFixture, nodeFixture, serviceFixture, taskOf } from '../../suppo
 import { askServerLoss, lossSourceOf } from '../../support/server-loss.ts';
 import { storeFixture } from '../../support/store.ts';
 
-const IMAGE = 'shop:1';
+const DIGEST = `sha256:${'1'.repeat(64)}`;
+const IMAGE = `registry.test/shop:1@${DIGEST}`;
 
 type Placed = readonly [Service, nodes: string];
 type Options = Partial<{
@@ -99,6 +100,10 @@ type State = Partial<{
   size: readonly [number, number] | null;
   /** The nodes that have the services' image, which is in no registry. */
   holders: string;
+  /** The nodes that have pulled the services' image. */
+  pullers: string;
+  /** The nodes of another architecture. */
+  arm: string;
   /** The nodes with a public address. */
   published: string;
   /** The nodes that can hold the floating address. */
@@ -134,7 +139,7 @@ function copiesOfTasks([one, nodes]: Placed): VolumeLocation[] {
 
 async function storeOf(placed: readonly Placed[], state: State = {}) {
   const { managers = 'abc', down, cluster, size = [1, 1], holders = '', published = 'abc' } = state;
-  const { prepared = 'abc', full, held = [], resolved } = state;
+  const { prepared = 'abc', full, held = [], resolved, pullers = holders ? '' : 'abc' } = state;
   const storage: Record<string, readonly Partial<HeldStorage>[]> = {
     a: held ?? [],
     b: [{ kind: 'volume', name: 'idle', content: 'data' }],
@@ -166,7 +171,12 @@ async function storeOf(placed: readonly Placed[], state: State = {}) {
           }),
           ...(state.fit?.includes(id) && { floating: { addresses: [{ address: FLOATING }] } }),
           ...(state.remote && { fileServers: { paths: state.remote } }),
-          images: { unpublished: holders.includes(id) ? [IMAGE] : [] },
+          imagePort: 7947,
+          ...(state.arm?.includes(id) && { platform: { os: 'linux', architecture: 'aarch64' } }),
+          images: {
+            unpublished: holders.includes(id) ? [DIGEST] : [],
+            stored: pullers.includes(id) ? [DIGEST, 'web:1'] : [],
+          },
         },
         ...(published.includes(id) && {
           spec: { labels: { [PUBLIC_ADDRESS_LABEL]: `203.0.113.${at + 1}` } },
@@ -318,8 +328,17 @@ const ROWS: readonly (readonly [title: string, placed: Placed[], expected: RegEx
   ['backups on the same server', [service('db', 'a', data('pg'))], /^Losing a .* no backup on another server \(pg\)\.\n.*outside of your servers/, { cluster: backedUp('pg@a.a', { holderNodeId: 'a' }) }],
   ['backups on another server', [service('db', 'a', data('pg'))], /^Losing a .* since the backup .*\n.*x-replicate/, { cluster: backedUp('pg@a.a', { holderNodeId: 'b' }) }],
   ['backups of an earlier version', [service('db', 'a', data('pg'))], /\nAlso unknown: only the next backup/, { cluster: backedUp('pg@a.a', {}) }],
-  ['a registry on the same server', [service('web', 'a', { container: { image: 'a:5000/web' } })], /^It is unknown .*image of web from a:5000/],
-  ['a registry on another server', [service('web', 'a', { container: { image: 'b:5000/web' } })], SURVIVES],
+  ['a pulled image on one server', [service('web', 'a')], /^It is unknown .*: without a, web would need a pull from registry\.test, until its image is copied to a second server\.$/, { pullers: 'a' }],
+  ['a pulled image that no node reports', [service('web', 'a')], /^It is unknown .*web would need a pull/, { pullers: '' }],
+  ['a pulled image on two servers', [service('web', 'a')], SURVIVES, { pullers: 'ab' }],
+  ['a pulled image whose copy is down', [service('web', 'a')], /without a, web would need a pull/, { pullers: 'ab', down: 'b', managers: '' }],
+  ['all replicas on the only server with the image', [service('web', 'aa')], /^It is unknown .*web would need a pull/, { pullers: 'a' }],
+  ['a copy on a server that can only pass it on', [service('web', 'a', { constraints: ['node.id!=b'] })], SURVIVES, { pullers: 'ab' }],
+  ['a copy of another platform', [service('web', 'a', { constraints: ['node.id!=b'] })], /^It is unknown .*web would need a pull/, { pullers: 'ab', arm: 'b' }],
+  ['an image without a digest', [service('web', 'a', { container: { image: 'web:1' } })], /^It is unknown .*without a digest is not copied/, { pullers: 'a' }],
+  ['an image without a digest on a second server', [service('web', 'a', { container: { image: 'web:1' } })], SURVIVES, { pullers: 'ab' }],
+  ['an image without a digest on an excluded server', [service('web', 'a', { container: { image: 'web:1' }, constraints: ['node.id!=b'] })], /^It is unknown .*without a digest/, { pullers: 'ab' }],
+  ['a pulled image of a service without replicas', [service('cron', ''), service('web', 'bc')], /^It is unknown .*without a, cron would need a pull/, { pullers: 'a' }],
   ['a built image of a service without replicas', [service('cron', ''), service('web', 'bc')], /^Losing a would stop cron/, { holders: 'a' }],
   ['a short wait for the server', [service('web', 'a', waiting('stop-after 2m'))], SURVIVES],
   ['a long wait for the server', [service('web', 'a', waiting('replace-after 2h'))], /^Losing a would stop web, but .*\n.*shorten .*shoal.partition of web/],
@@ -440,4 +459,10 @@ test('the past tasks of a removed node leave no unknown data', async (t) => {
   });
   t.regex(text, /^Losing a /);
   t.notRegex(text, /node that was removed/);
+});
+
+test('a task has the last copy of a built image whose other nodes are down', async (t) => {
+  const store = await storeOf([service('web', 'a')], { holders: 'b', down: 'b' });
+  const { ties } = nodeLossesOf(lossSourceOf(store))('a');
+  t.true(ties.some(({ cause }) => cause === 'image'));
 });

@@ -216,10 +216,13 @@ export async function startMember(
       return ({ imageId, targetDigest }) =>
         users(imageId) !== undefined || ofTasks.has(targetDigest);
     },
-    async copy({ key, reference: name }, signal) {
+    async copy({ key, reference: name, isUnpublished }, signal) {
       const neighbours = sharing.sourcesOfCopy(key);
-      const image = await parts.images.ensure(name, undefined, signal, neighbours);
+      // The signatures come first, because the permission to read them ends when this node reports the image.
+      const image = { targetDigest: key, tags: [], repoDigests: [] };
       await parts.cacheSignatures({ image, name, neighbours }, signal);
+      if (isUnpublished) await parts.images.ensure(name, undefined, signal, neighbours);
+      else await parts.images.ensureSpare(name, signal, neighbours);
     },
     onChange: () => session.describe(description()),
     clock,

@@ -231,6 +231,11 @@ export interface ServiceImage {
   reference: string;
   /** True if a node reports the image as disposable. The other nodes then remove their copies when it leaves the list. */
   isDisposable: boolean;
+  /**
+   * True if the nodes that have the image must list it in `NodeImages.stored`. That applies to the images from registries
+   * that services run, in a cluster of several nodes.
+   */
+  wantsReport?: boolean | undefined;
 }
 
 /** Each address is the host:port of another node's image server. */
@@ -2591,7 +2596,7 @@ export const ServiceImages: MessageFns<ServiceImages> = {
 };
 
 function createBaseServiceImage(): ServiceImage {
-  return { key: "", isUnpublished: false, copyTo: [], reference: "", isDisposable: false };
+  return { key: "", isUnpublished: false, copyTo: [], reference: "", isDisposable: false, wantsReport: undefined };
 }
 
 export const ServiceImage: MessageFns<ServiceImage> = {
@@ -2610,6 +2615,9 @@ export const ServiceImage: MessageFns<ServiceImage> = {
     }
     if (message.isDisposable !== false) {
       writer.uint32(40).bool(message.isDisposable);
+    }
+    if (message.wantsReport !== undefined) {
+      writer.uint32(48).bool(message.wantsReport);
     }
     return writer;
   },
@@ -2667,6 +2675,14 @@ export const ServiceImage: MessageFns<ServiceImage> = {
             message.isDisposable = reader.bool();
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.wantsReport = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2689,6 +2705,7 @@ export const ServiceImage: MessageFns<ServiceImage> = {
     message.copyTo = object.copyTo?.map((e) => e) || [];
     message.reference = object.reference ?? "";
     message.isDisposable = object.isDisposable ?? false;
+    message.wantsReport = object.wantsReport ?? undefined;
     return message;
   },
 };

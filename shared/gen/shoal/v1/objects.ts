@@ -1596,6 +1596,10 @@ export interface NodeImages {
   unpublished: string[];
   /** The digests in `unpublished` that were built or uploaded for a deployment. */
   disposable: string[];
+  /** The keys of the node's other images that have `ServiceImage.wants_report`. */
+  stored: string[];
+  /** The digests of the images that the node has recently failed to copy several times. */
+  failedCopies: string[];
 }
 
 /** The TLS material that a node currently uses. Digests have the same format as in join tokens. */
@@ -14613,7 +14617,7 @@ export const NodeStorage: MessageFns<NodeStorage> = {
 };
 
 function createBaseNodeImages(): NodeImages {
-  return { unpublished: [], disposable: [] };
+  return { unpublished: [], disposable: [], stored: [], failedCopies: [] };
 }
 
 export const NodeImages: MessageFns<NodeImages> = {
@@ -14623,6 +14627,12 @@ export const NodeImages: MessageFns<NodeImages> = {
     }
     for (const v of message.disposable) {
       writer.uint32(18).string(v!);
+    }
+    for (const v of message.stored) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.failedCopies) {
+      writer.uint32(34).string(v!);
     }
     return writer;
   },
@@ -14656,6 +14666,22 @@ export const NodeImages: MessageFns<NodeImages> = {
             message.disposable.push(reader.string());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stored.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.failedCopies.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -14675,6 +14701,8 @@ export const NodeImages: MessageFns<NodeImages> = {
     const message = createBaseNodeImages();
     message.unpublished = object.unpublished?.map((e) => e) || [];
     message.disposable = object.disposable?.map((e) => e) || [];
+    message.stored = object.stored?.map((e) => e) || [];
+    message.failedCopies = object.failedCopies?.map((e) => e) || [];
     return message;
   },
 };

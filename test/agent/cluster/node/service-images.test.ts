@@ -9,6 +9,9 @@ function start(t: ExecutionContext) {
   const host = {
     needed: [] as string[],
     stored: [] as string[],
+    pulled: [] as string[],
+    /** The keys whose holds are to be marked as being in no registry. */
+    copiedHere: [] as string[],
     failures: 0,
     tries: 0,
     reports: 0,
@@ -22,6 +25,7 @@ function start(t: ExecutionContext) {
     holds: {
       setNeeded(needed) {
         host.needed = [...needed.keys()];
+        host.copiedHere = host.needed.filter((key) => needed.get(key)?.isCopiedHere);
       },
       onImagesChanged(listener) {
         imagesChanged = listener;
@@ -30,6 +34,7 @@ function start(t: ExecutionContext) {
       reconcile: async () => undefined,
       releaseAll: async () => undefined,
       unpublished: async () => host.stored.filter((key) => host.needed.includes(key)),
+      keys: async () => [...host.stored, ...host.pulled].filter((key) => host.needed.includes(key)),
     },
     disposable: {
       digests: async () => new Set(['a', 'unneeded']),
@@ -40,9 +45,9 @@ function start(t: ExecutionContext) {
       },
     },
     localUses: async () => () => false,
-    async copy({ key }) {
+    async copy({ key, isUnpublished }) {
       if (++host.tries <= host.failures) throw new Error('unreachable');
-      host.stored.push(key);
+      (isUnpublished ? host.stored : host.pulled).push(key);
       imagesChanged();
     },
     onChange: () => host.reports++,
@@ -78,16 +83,48 @@ test('a copy is retried until it succeeds, and is reported until it is released'
   host.failures = 3;
   receive({
     changed: [
-      { key: 'a', copyTo: ['here'] },
-      { key: 'b', copyTo: ['other'] },
+      { key: 'a', isUnpublished: true, copyTo: ['here'] },
+      { key: 'b', isUnpublished: true, copyTo: ['other'] },
     ],
   });
-  await clock.advance(600_000);
-  t.like(host, { stored: ['a'], tries: 4, reports: 1 });
-  t.deepEqual(keeper.report, { unpublished: ['a'], disposable: ['a'] });
+  await clock.advance(20_000);
+  t.like(host, { tries: 3, reports: 1 });
+  t.deepEqual(keeper.report.failedCopies, ['a']);
+  await clock.advance(60_000);
+  t.like(host, { stored: ['a'], copiedHere: ['a'], tries: 4 });
+  t.deepEqual(keeper.report, {
+    unpublished: ['a'],
+    disposable: ['a'],
+    stored: [],
+    failedCopies: [],
+  });
   receive({ removed: ['a'] });
   await clock.advance(600_000);
   t.deepEqual([keeper.report.unpublished, clock.timers], [[], 0]);
+});
+
+test('the copy of an image from a registry is not reported as being in no registry', async (t) => {
+  const { clock, host, keeper, receive } = start(t);
+  receive({ changed: [{ key: 'b', wantsReport: true, copyTo: ['here'] }] });
+  await clock.advance(60_000);
+  t.deepEqual(host.copiedHere, []);
+  t.deepEqual(keeper.report, { unpublished: [], disposable: [], stored: ['b'], failedCopies: [] });
+});
+
+test('a pulled image is reported only while the managers ask for it', async (t) => {
+  const { clock, host, keeper, receive } = start(t);
+  host.pulled = ['b'];
+  host.stored = ['built'];
+  const storedAfter = async (wantsReport: boolean) => {
+    receive({ changed: ['b', 'built', 'absent'].map((key) => ({ key, wantsReport })) });
+    await clock.advance(1);
+    return keeper.report.stored;
+  };
+  t.deepEqual(
+    [await storedAfter(false), await storedAfter(true), await storedAfter(false)],
+    [[], ['b'], []],
+  );
+  t.is(clock.timers, 0);
 });
 
 test('images are collected only when the leader confirms a session that has the list', async (t) => {

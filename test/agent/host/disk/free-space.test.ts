@@ -116,3 +116,17 @@ test('limitBytes() is a share of the disk, up to the maximum of the store', (t) 
   t.is(limitBytes('shipped-files', 2000 * MIB), 400 * MIB);
   t.is(limitBytes('shipped-files', 1_000_000 * MIB), 4096 * MIB);
 });
+
+test('spare data leaves more than a collection frees, and never starts one', async (t) => {
+  const { disk, space, cache, collected } = start(1500);
+  cache('build cache', 400);
+  const spare = space.forSpareData();
+  await t.throwsAsync(spare.require('/state', 'the image', 1200 * MIB), FULL);
+  const chunks = Readable.from(Array(2000).fill(new Uint8Array(MIB)));
+  await t.throwsAsync(async () => {
+    for await (const { length } of spare.checked('/state', 'the image', chunks))
+      disk.freeBytes -= length;
+  }, FULL);
+  await space.collectIfLow('/state');
+  t.deepEqual([disk.freeBytes, collected], [375 * MIB, []]);
+});

@@ -23,7 +23,12 @@ function storeWith(...tasks: Task[]): Store {
         ...node.description,
         hostname: `h${number}`,
         imagePort: number === 4 ? undefined : 7947,
-        images: { unpublished: number === 5 ? [BUILT] : [], disposable: [] },
+        images: {
+          unpublished: number === 5 ? [BUILT] : [],
+          disposable: [],
+          stored: [],
+          failedCopies: [],
+        },
       },
       status: {
         message: '',

@@ -56,7 +56,10 @@ test('a replica returns to the working version only if the new image is lost wit
   await world.cluster.cutOff('n1');
   const builder = world.store.get('node', 'n1');
   if (builder?.description === undefined) return t.fail();
-  const description = { ...builder.description, images: { unpublished: [digest], disposable: [] } };
+  const description = {
+    ...builder.description,
+    images: { unpublished: [digest], disposable: [], stored: [], failedCopies: [] },
+  };
   world.cluster.commit('test', [updateAction('node', { ...builder, description })]);
   await world.cluster.run(40_000);
   t.deepEqual(await imagesAt(world), ['web:1']);

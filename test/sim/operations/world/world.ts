@@ -6,6 +6,7 @@ import {
   Network,
   Node,
   NodeAvailability,
+  NodeImages,
   NodeRole,
   NodeSpec,
   NodeState,
@@ -384,6 +385,9 @@ export class World implements Environment {
     if (this.#reportsStorage) {
       host.reportsContents = true;
       host.disk.checksWrites = true;
+      // The simulated hosts need no registry.
+      const images = NodeImages.fromPartial({ stored: ['web:1', 'db:1', 'job:1'] });
+      host.description = { ...host.description, images };
     }
     this.hosts.push(host);
     if (host.isManager) this.managers.push(host);
