@@ -22,6 +22,8 @@ export type NamedImage = Readonly<{
   pulled: boolean;
   /** Set if the name was created for a deployment. It is `pending` until that deployment has been submitted. */
   disposal?: 'pending' | 'deployed';
+  /** Set if the name was created for the second copy of an image from a registry. */
+  isSpare?: true;
 }>;
 
 const DANGLING = 'dangling@';

@@ -132,6 +132,15 @@ export function planDisposal(
   return { deployed, due, unneededSinceMs, nextAtMs };
 }
 
+/** Returns the names, including the holds, of each image that this host has only as the second copy of an image from a registry. */
+export function spareCopies(all: readonly NamedImage[]): NamedImage[][] {
+  return [...Map.groupBy(all, ({ targetDigest }) => targetDigest).values()].filter(
+    (names) =>
+      names.some(({ isSpare }) => isSpare) &&
+      names.every(({ name, pulled, isSpare }) => isSpare || (pulled && holdKeyOf(name))),
+  );
+}
+
 /** Returns when to check a due image again that a container uses. The interval grows with the wait. */
 export function recheckAtMs(unneededSinceMs: number, nowMs: number): number {
   return nowMs + Math.min(MAX_RECHECK_MS, (nowMs - unneededSinceMs) / 2);

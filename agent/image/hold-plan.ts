@@ -7,6 +7,8 @@ export type NeededImage = Readonly<{
   isUnpublished: boolean;
   /** Whether the managers have asked this node to keep a copy of an image that is in no registry. */
   isCopiedHere: boolean;
+  /** Whether a service runs this image from a registry, and fewer than two live nodes have it. */
+  isScarce?: boolean | undefined;
 }>;
 
 /** The needed images. A key is a manifest digest, or a tag or image id that a spec has without a digest. */

@@ -32,6 +32,12 @@ export class ImageHolds {
     return this.#needed?.has(digest) ?? true;
   }
 
+  /** Reports whether the cluster may depend on this host's copy of a digest. Without a list, that applies to every image. */
+  isIndispensable(digest: string): boolean {
+    const { isScarce = false, isUnpublished = false } = this.#needed?.get(digest) ?? {};
+    return this.#needed === undefined || isScarce || isUnpublished;
+  }
+
   /** Calls the listener when the images of this host may have changed. Returns a function that unsubscribes. */
   onImagesChanged(listener: () => void): () => void {
     return this.#deps.names.onChange(listener);

@@ -1,7 +1,7 @@
 import type { Clock } from '../../shared/clock.ts';
 import { parseReference } from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
-import { DISPOSABLE_LABEL, PULLED_LABEL } from '../../shared/labels/names.ts';
+import { DISPOSABLE_LABEL, PULLED_LABEL, SPARE_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import { danglingName, isPlaceholder, type NamedImage } from './catalog.ts';
 import type { ImageContent, ImageStore } from './io/image-store.ts';
@@ -123,6 +123,7 @@ export class ImageNames {
           imageId: content.id,
           pulled,
           ...((disposal === 'pending' || disposal === 'deployed') && { disposal }),
+          ...(labels[SPARE_LABEL] === 'true' && { isSpare: true }),
         });
       } catch (error) {
         if (isShoalError(error, 'unavailable')) throw error;

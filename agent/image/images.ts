@@ -22,6 +22,7 @@ import { ImagePuller } from './puller.ts';
 import { ImagePusher } from './pusher.ts';
 import { Registries } from './registries.ts';
 import type { ImageSource } from './source.ts';
+import { SpareCopies } from './spare-copies.ts';
 import { ImageTagger } from './tagger.ts';
 import { Transfers } from './transfers.ts';
 import type { Images, UrlVersion } from './types.ts';
@@ -51,6 +52,7 @@ export class ContainerdImages implements Images {
   readonly shared: SharedImages;
   readonly holds: ImageHolds;
   readonly disposable: DisposableImages;
+  readonly spare: SpareCopies;
   readonly #store: ImageStore;
   readonly #registryOptions: RegistryOptions;
   readonly #local: LocalImages;
@@ -79,6 +81,7 @@ export class ContainerdImages implements Images {
     this.holds = new ImageHolds(common);
     const disposable = new DisposableImages({ ...common, holds: this.holds, unpacker });
     this.disposable = disposable;
+    this.spare = new SpareCopies({ ...common, holds: this.holds, unpacker });
     this.#store = store;
     this.#local = local;
     this.#registries = registries;

@@ -1,5 +1,6 @@
 // Registers the image store and the image policy, and runs their cleanup.
 
+import { digestOfName } from '../../shared/docker/reference.ts';
 import type { ImagePolicy as ClusterImagePolicy } from '../../shared/gen/shoal/v1/objects.ts';
 import { systemClock as clock } from '../../shared/io/system.ts';
 import { readUserFile } from '../../shared/io/user-paths.ts';
@@ -79,6 +80,14 @@ export function openImage(context: Context, ports: ImagePorts) {
       const space = resolve(FREE_SPACE);
       space.addCollector('unused images', paths.containerdRoot, (missingBytes) =>
         collector.freeSpace(missingBytes),
+      );
+      space.addCollector('spare images', paths.containerdRoot, (missingBytes) =>
+        images.spare.freeSpace(
+          missingBytes,
+          async ({ imageId, targetDigest }) =>
+            (await ports.imageUsers())(imageId) !== undefined ||
+            ports.taskImages().some((name) => digestOfName(name) === targetDigest),
+        ),
       );
       space.addCollector('unsubmitted images', paths.containerdRoot, async () =>
         images.disposable.shortenWait(),

@@ -8,7 +8,7 @@ import {
   type Reference,
 } from '../../shared/docker/reference.ts';
 import { isShoalError, messageOf } from '../../shared/errors.ts';
-import { PULLED_LABEL } from '../../shared/labels/names.ts';
+import { PULLED_LABEL, SPARE_LABEL } from '../../shared/labels/names.ts';
 import type { Log } from '../../shared/log.ts';
 import { DiskSpaceError, type FreeSpace } from '../host/disk/free-space.ts';
 import { noSuchImage, notPulled } from './catalog.ts';
@@ -135,7 +135,7 @@ export class ImagePuller {
         signal,
         neighbours: peers,
         keepsFreeSpace: true,
-        space: this.#spareSpace,
+        isSpare: true,
         checksOnce: true,
       })
     );
@@ -150,7 +150,7 @@ export class ImagePuller {
       signal: AbortSignal;
       neighbours?: ImagePeers | undefined;
       keepsFreeSpace?: boolean | undefined;
-      space?: FreeSpace;
+      isSpare?: boolean;
       checksOnce?: boolean;
     }>,
   ): Promise<Image> {
@@ -181,7 +181,7 @@ export class ImagePuller {
         platform,
         downloads: this.#downloads,
         keepsFreeSpace: options.keepsFreeSpace,
-        space: options.space,
+        space: options.isSpare ? this.#spareSpace : undefined,
         checksOnce: options.checksOnce,
         onFound,
         onProgress: onLayer,
@@ -203,7 +203,8 @@ export class ImagePuller {
       // A new image must not look unused to a collection that starts before its container exists.
       const described = await this.#store.describe(pulled.target);
       if (described !== undefined) this.#local.markUsed(described.id);
-      await this.#names.set(name, pulled.target, { [PULLED_LABEL]: 'true' }, lease);
+      const labels = { [PULLED_LABEL]: 'true', ...(options.isSpare && { [SPARE_LABEL]: 'true' }) };
+      await this.#names.set(name, pulled.target, labels, lease);
       if (neighbours !== undefined)
         await this.#updateTag(reference, registry, pulled.target, signal);
       return pulled.target;

@@ -124,6 +124,7 @@ export const RECOVERY_MOUNT_LABEL = 'io.shoal.recovery-mount';
 export const REQUESTED_IMAGE_LABEL = 'io.shoal.requested-image';
 export const PULLED_LABEL = 'shoal.pulled';
 export const DISPOSABLE_LABEL = 'shoal.disposable';
+export const SPARE_LABEL = 'shoal.spare';
 export const LOCAL_MANIFEST_LABEL = 'shoal.made';
 
 export const MIGRATE_SOURCE_LABEL = 'shoal.migrate.source';

@@ -919,6 +919,14 @@ export const LABELS: Readonly<Record<LabelName, LabelInfo>> = {
     description:
       'Marks an image in containerd that was built or uploaded for a deployment, and that is removed when the cluster no longer needs it.',
   },
+  [names.SPARE_LABEL]: {
+    topic: 'internal',
+    objects: ['image'],
+    setBy: 'Shoal',
+    format: '`true`',
+    description:
+      'Marks an image in containerd as the second copy of an image from a registry, which is removed when disk space is low.',
+  },
   [names.LOCAL_MANIFEST_LABEL]: {
     topic: 'internal',
     objects: ['image'],

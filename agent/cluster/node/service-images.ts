@@ -103,8 +103,12 @@ export class ServiceImageKeeper {
       }
       for (const image of changed) {
         const isCopiedHere = image.copyTo.includes(this.#deps.nodeId);
-        const { isUnpublished } = image;
-        this.#needed.set(image.key, { isUnpublished, isCopiedHere: isCopiedHere && isUnpublished });
+        const { isUnpublished, isScarce } = image;
+        this.#needed.set(image.key, {
+          isUnpublished,
+          isScarce,
+          isCopiedHere: isCopiedHere && isUnpublished,
+        });
         if (image.wantsReport) this.#toReport.add(image.key);
         else this.#toReport.delete(image.key);
         if (image.isDisposable) this.#disposable.set(image.key, undefined);

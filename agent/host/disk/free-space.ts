@@ -19,6 +19,7 @@ const COLLECTION_ORDER = [
   'build cache',
   'unused images',
   'unsubmitted images',
+  'spare images',
   'task logs',
 ] as const;
 

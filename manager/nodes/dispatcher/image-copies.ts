@@ -37,11 +37,10 @@ export function planImage(view: ReadView, key: string): PlannedImage | undefined
   const isUnpublished = holders.length > 0;
   const wantsReport =
     !isUnpublished && view.countByKey('service', 'runningImage', key) > 0 && copiesPulled(view);
+  const pullers = wantsReport ? view.byKey('node', 'storedImage', key).filter(servesImages) : [];
   const { targets, lacksCopies } = isUnpublished
     ? copiesOfUnpublished(view, key, holders)
-    : wantsReport
-      ? copiesOfPulled(view, key)
-      : NO_COPIES;
+    : copiesOfPulled(view, key, pullers);
   const copyTo = targets.map(({ id }) => id);
   const reference = copyTo.length > 0 ? copyReference(view, key) : '';
   const isDisposable = holders.some(({ description }) =>
@@ -54,7 +53,7 @@ export function planImage(view: ReadView, key: string): PlannedImage | undefined
       isDisposable,
       copyTo,
       reference,
-      ...(wantsReport && { wantsReport }),
+      ...(wantsReport && { wantsReport, isScarce: pullers.length < COPIES }),
     },
     lacksCopies,
   };
@@ -105,10 +104,9 @@ function copiesOfUnpublished(view: ReadView, key: string, holders: readonly Node
 
 /**
  * Chooses the nodes that copy an image from a registry. The copy goes to a node on which the task could run, and otherwise to a
- * manager. Other workers never receive it, because the image can be private.
+ * manager. Other workers never receive it, because the image can be private. `live` has the nodes that can send it.
  */
-function copiesOfPulled(view: ReadView, key: string): Copies {
-  const live = view.byKey('node', 'storedImage', key).filter(servesImages);
+function copiesOfPulled(view: ReadView, key: string, live: readonly Node[]): Copies {
   // The first pull is left to a task, which has the service's login.
   if (live.length === 0) return NO_COPIES;
   if (live.length >= COPIES && new Set(live.map(architectureOf)).size === 1) return NO_COPIES;

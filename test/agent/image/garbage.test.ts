@@ -1,6 +1,6 @@
 import test from 'ava';
 import { danglingName, holdName, type NamedImage } from '../../../agent/image/catalog.ts';
-import { planDisposal } from '../../../agent/image/garbage.ts';
+import { planDisposal, spareCopies } from '../../../agent/image/garbage.ts';
 
 const [DIGEST, OTHER] = [`sha256:${'a'.repeat(64)}`, `sha256:${'b'.repeat(64)}`];
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
@@ -71,4 +71,18 @@ test('planDisposal() waits less for an unsubmitted image on a nearly full disk',
     }).nextAtMs;
   t.is(dueAtMs({}), DAY_MS);
   t.is(dueAtMs({ isDiskLow: true }), HOUR_MS);
+});
+
+test('spareCopies() selects only images that have no other purpose on this host', (t) => {
+  const spare = { ...copy, isSpare: true } as const;
+  const ofPulled = { ...hold, pulled: true };
+  const rows: [string, NamedImage[], isSpare: boolean][] = [
+    ['a second copy', [spare, ofPulled], true],
+    ['pulled for a task', [copy, ofPulled], false],
+    ['only held', [ofPulled], false],
+    ['also pulled by a user', [spare, ofPulled, named('web:1', { pulled: true })], false],
+    ['now in no registry', [spare, hold], false],
+  ];
+  for (const [title, all, isSpare] of rows)
+    t.deepEqual(spareCopies(all), isSpare ? [all] : [], title);
 });

@@ -504,7 +504,7 @@ test.serial('invalid and oversized manifests are rejected', async (t) => {
   }
 });
 
-test.serial('a spare copy is refused on a disk that still has space for a task', async (t) => {
+test.serial('a spare copy uses only the space that tasks do not need', async (t) => {
   // This disk is nearly full at 300 MiB, and a spare copy must leave 375 MiB.
   const disk = { totalBytes: 2000 * MIB, freeBytes: 376 * MIB };
   const host = daemon.images(
@@ -516,7 +516,7 @@ test.serial('a spare copy is refused on a disk that still has space for a task',
   const publish = async (tag: string) => {
     const large = await layer(tag, randomBytes(MIB).toString('hex'));
     const { digest } = registry.image(tag, [large]);
-    return { name: `${registry.host}/team/spare@${digest}`, blob: sha256(large.gzip) };
+    return { name: `${registry.host}/team/spare@${digest}`, digest, blob: sha256(large.gzip) };
   };
   const NO_SPACE = /^resource-exhausted: not enough disk space for the image: 375 MiB must/;
 
@@ -536,4 +536,22 @@ test.serial('a spare copy is refused on a disk that still has space for a task',
   disk.freeBytes = 500 * MIB;
   const second = await publish('2');
   t.like(await host.ensureSpare(second.name, soon(), peers), { tags: [], isLocallyCreated: false });
+
+  const leftAfterFreeing = async (isScarce: boolean | undefined, isUsed = false) => {
+    const needed = { isUnpublished: false, isCopiedHere: false, isScarce };
+    if (isScarce !== undefined)
+      host.holds.setNeeded(new Map([first, second].map(({ digest }) => [digest, needed])));
+    await host.spare.freeSpace(
+      () => 1,
+      async () => isUsed,
+    );
+    const found = await Promise.all([first, second].map(({ digest }) => host.findManifest(digest)));
+    return found.map(Boolean);
+  };
+  t.deepEqual(await leftAfterFreeing(undefined), [true, true], 'no list from the managers');
+  t.deepEqual(await leftAfterFreeing(true), [true, true], 'the last copy');
+  t.deepEqual(await leftAfterFreeing(false, true), [true, true], 'a task uses it');
+  t.deepEqual(await leftAfterFreeing(false), [true, false]);
+  t.deepEqual(await host.holds.keys(), [first.digest]);
+  await host.holds.releaseAll();
 });

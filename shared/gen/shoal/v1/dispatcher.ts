@@ -235,7 +235,11 @@ export interface ServiceImage {
    * True if the nodes that have the image must list it in `NodeImages.stored`. That applies to the images from registries
    * that services run, in a cluster of several nodes.
    */
-  wantsReport?: boolean | undefined;
+  wantsReport?:
+    | boolean
+    | undefined;
+  /** True if the image has `wants_report`, and fewer than two live nodes report it. A node then keeps its copy on a nearly full disk. */
+  isScarce?: boolean | undefined;
 }
 
 /** Each address is the host:port of another node's image server. */
@@ -2596,7 +2600,15 @@ export const ServiceImages: MessageFns<ServiceImages> = {
 };
 
 function createBaseServiceImage(): ServiceImage {
-  return { key: "", isUnpublished: false, copyTo: [], reference: "", isDisposable: false, wantsReport: undefined };
+  return {
+    key: "",
+    isUnpublished: false,
+    copyTo: [],
+    reference: "",
+    isDisposable: false,
+    wantsReport: undefined,
+    isScarce: undefined,
+  };
 }
 
 export const ServiceImage: MessageFns<ServiceImage> = {
@@ -2618,6 +2630,9 @@ export const ServiceImage: MessageFns<ServiceImage> = {
     }
     if (message.wantsReport !== undefined) {
       writer.uint32(48).bool(message.wantsReport);
+    }
+    if (message.isScarce !== undefined) {
+      writer.uint32(56).bool(message.isScarce);
     }
     return writer;
   },
@@ -2683,6 +2698,14 @@ export const ServiceImage: MessageFns<ServiceImage> = {
             message.wantsReport = reader.bool();
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isScarce = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2706,6 +2729,7 @@ export const ServiceImage: MessageFns<ServiceImage> = {
     message.reference = object.reference ?? "";
     message.isDisposable = object.isDisposable ?? false;
     message.wantsReport = object.wantsReport ?? undefined;
+    message.isScarce = object.isScarce ?? undefined;
     return message;
   },
 };

@@ -171,6 +171,16 @@ test('nodes report only the pulled images that services run, and only if there i
   t.false(wantsReport(DIGEST, node('a', 'manager', '0.7.0'), node('b')), 'an older manager');
 });
 
+test('a pulled image is scarce until two live nodes report it', (t) => {
+  const isScarce = (other: Node) =>
+    planImage(storeRunning([puller, other]), DIGEST)?.image.isScarce;
+  t.deepEqual([node('a'), node('a', PULLED, 'down'), node('a', PULLED)].map(isScarce), [
+    true,
+    true,
+    false,
+  ]);
+});
+
 test('the image of the last working version is copied, but not an image without a digest', (t) => {
   const copyToOf = (specs: Parameters<typeof serviceFixture>[0]) => {
     const store = storeRunning([puller, node('c')], []);
