@@ -178,7 +178,7 @@ const ROWS: readonly Row[] = [
   ['the pool removes a host with a volume', POOL, 'if (node === undefined) return undefined;\n    const { items', 'if (node !== null) return undefined;\n    const { items', /with the current copy/, story('a host of the pool has only the volume of a stopped service')],
   ['the pool keeps only recorded volumes', POOL, 'items.find(isLastCopy)', 'items.find(() => false)', /node autoscaling has deleted/, LOSSES, 167],
   ['the answer ignores files outside of mounts', `${PROBLEMS}/server-contents.ts`, '{ readyMs, timeoutMs', '{ timeoutMs', /was not announced/, LOSSES, 6],
-  ['the answer ignores the connections to other stacks', `${PROBLEMS}/server-loss.ts`, 'atRisk.has(unitOf(other))', 'false', /has stopped with/, LOSSES, 5],
+  ['the answer ignores the connections to other stacks', `${PROBLEMS}/server-loss.ts`, 'atRisk.has(unitOf(other))', 'false', /has stopped with/, LOSSES, 87],
   ['the answer ignores unreachable managers', `${PROBLEMS}/server-ties.ts`, '!isDown(node) && !silent.includes(node.id)', '!isDown(node)', /has stopped with/, LOSSES, 56],
   ['the pool ignores the end of a drain', 'manager/operations/host-pool/step.ts', '!isDrained(seen.node)', 'false', /of an active node/, story('the operator ends the drain of a host of the pool')],
   ['the pool adds hosts for held tasks', POOL, "?.hold !== undefined) continue;", '?.hold === null) continue;', /for a held service/, story('held tasks wait beside a host pool')],
