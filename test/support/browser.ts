@@ -9,11 +9,13 @@ const NAMES = ['chromium', 'chromium-browser', 'google-chrome'];
 /** Timeout for a broken test. A busy machine can exceed Playwright's default of 30 s. */
 export const BROWSER_WITHIN_MS = 100_000;
 
-/**
- * Launches the installed Chromium in headless mode, with its background network traffic disabled. The test file fails if
- * a page sends a request that the dashboard's allowlist refuses.
- */
+/** Launches Chromium for the dashboard. The test file fails if a page sends a request that the dashboard's allowlist refuses. */
 export async function openBrowser(flags: readonly string[] = []): Promise<Browser> {
+  return (await launchBrowser(flags)).on('context', watchRequests);
+}
+
+/** Launches the installed Chromium in headless mode, with its background network traffic disabled. */
+export async function launchBrowser(flags: readonly string[]): Promise<Browser> {
   const args = [
     '--disable-quic',
     '--disable-background-networking',
@@ -39,7 +41,7 @@ export async function openBrowser(flags: readonly string[] = []): Promise<Browse
       env,
       timeout: BROWSER_WITHIN_MS,
     });
-    return browser.on('context', watchRequests).once('disconnected', remove);
+    return browser.once('disconnected', remove);
   } catch (error) {
     remove();
     throw error;

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/errors.ts';
 import { SHOP_HOST } from '../../examples/shop/deploy.ts';
-import { openBrowser } from '../../support/browser.ts';
+import { launchBrowser } from '../../support/browser.ts';
 import { addAddress, moveAddress } from './address.ts';
 import { duringFault } from './faults.ts';
 import { runsOf, type Scenario } from './scenario.ts';
@@ -30,7 +30,7 @@ export const browser: Scenario = {
       await moveAddress(session, address, victim);
       await sleep(SETTLE_MS);
       const rules = `MAP ${SHOP_HOST} ${address}, MAP * ~NOTFOUND`;
-      await using chromium = await openBrowser([
+      await using chromium = await launchBrowser([
         `--host-resolver-rules=${rules}`,
         '--no-proxy-server',
         '--ignore-certificate-errors',
