@@ -1,5 +1,5 @@
 import { asArray, asObject, asString, type JsonFields } from '../../../shared/json/fields.ts';
-import { parseIp } from '../../../shared/model/network/cidr.ts';
+import { bitsOf, parseCidr, parseIp } from '../../../shared/model/network/cidr.ts';
 import { isInSubnet } from '../../../shared/model/network/public-address.ts';
 import { isOwnLink } from '../host-routes/route-tables.ts';
 
@@ -8,7 +8,10 @@ export type Link = Readonly<{ name: string; ownAddress: string; gateway: string 
 
 export const LOOPBACK: Link = { name: 'lo', ownAddress: '', gateway: '' };
 
-/** Returns the link whose network contains the address. `routes` is the output of `ip -json route show match ADDRESS`. */
+/**
+ * Returns the link whose network contains the address. `routes` is the output of `ip -json route show match ADDRESS`.
+ * Throws if that network reserves the address.
+ */
 export function linkOf(
   address: string,
   routes: unknown,
@@ -25,9 +28,22 @@ export function linkOf(
     const own = addressesOf(name).filter(
       (one) => one !== address && parseIp(one)?.family === parseIp(address)?.family,
     );
-    const ownAddress = own.find((one) => isInSubnet(one, asString(dst))) ?? own[0];
+    const neighbor = own.find((one) => isInSubnet(one, asString(dst)));
+    if (neighbor !== undefined) checkHostAddress(address, asString(dst));
+    const ownAddress = neighbor ?? own[0];
     const gateway = asString(all.find((one) => one.dst === 'default' && one.dev === dev)?.gateway);
     if (ownAddress !== undefined) return { name, ownAddress, gateway };
   }
   return undefined;
+}
+
+/** Throws for the first address of a subnet, and for the last one in IPv4. Point-to-point subnets reserve neither. */
+function checkHostAddress(address: string, subnet: string): void {
+  const [ip, cidr] = [parseIp(address), parseCidr(subnet)];
+  if (ip === undefined || cidr === undefined) return;
+  const size = 1n << BigInt(bitsOf(cidr.family) - cidr.prefix);
+  if (size <= 2n) return;
+  if (ip.value === cidr.base) throw new Error(`${address} is the network address of ${subnet}`);
+  if (ip.family === 4 && ip.value === cidr.base + size - 1n)
+    throw new Error(`${address} is the broadcast address of ${subnet}`);
 }

@@ -39,3 +39,15 @@ test("linkOf() ignores routes through a gateway, and Shoal's own links", (t) => 
   ];
   t.is(find('203.0.113.10', DEFAULT, ...routes), undefined);
 });
+
+test('linkOf() rejects the network address and the broadcast address of the link', (t) => {
+  const onLink = (address: string, dst: string) => find(address, { dst, dev: 'eth0' });
+  t.throws(() => onLink('203.0.113.0', '203.0.113.0/24'), { message: /the network address of/ });
+  t.throws(() => onLink('203.0.113.255', '203.0.113.0/24'), { message: /the broadcast address/ });
+  t.throws(() => onLink('2001:db8::', '2001:db8::/64'), { message: /the network address of/ });
+  t.truthy(onLink('203.0.113.0', '203.0.112.0/23'));
+  t.truthy(onLink('203.0.113.3', '203.0.113.2/31'));
+  t.truthy(onLink('2001:db8::ff', '2001:db8::/120'));
+  // A range that is only routed to the link reserves no address.
+  t.truthy(onLink('203.0.113.15', '203.0.113.8/29'));
+});
