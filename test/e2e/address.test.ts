@@ -72,6 +72,7 @@ test.serial('an address that is in use, or outside the network, is refused', asy
   await Promise.all([
     refused(cluster.host(2).address, /is an address of node h2/),
     refused(address.replace(/\d+$/, '100'), /another machine answers for the address/),
+    refused(address.replace(/\d+$/, '255'), /is the broadcast address of/),
     refused('192.0.2.1', /no node can hold the address \(h\d: none of its links is in the network/),
   ]);
   t.is(await shoal('address ls --format json'), '[]\n');

@@ -32,7 +32,8 @@ export function step(status: AddressStatus, facts: Facts): AddressStatus {
   const holder = standingOf(moved.holderId, facts);
   const report = holder?.report?.generation === moved.generation ? holder.report : undefined;
   const routedId = facts.route?.nodeId;
-  const confirmed = routedId === undefined ? report?.isHeld : routedId === moved.holderId;
+  const isRouted = routedId === undefined ? undefined : routedId === moved.holderId;
+  const confirmed = facts.route ? isRouted : report?.isHeld;
   const wasActive = status.isActive && moved.holderId === status.holderId;
   const isActive = !isLost(holder) && (confirmed ?? wasActive);
   const problem = problemOf(moved, holder, facts) ?? status.problem;

@@ -26,7 +26,7 @@ import type { ControlDeps } from '../deps.ts';
 import { checkEabSecret } from '../ingress/certificates.ts';
 import { checkProxySettings } from '../ingress/routes.ts';
 import { redactCluster } from '../reads/redact.ts';
-import { checkAddressUse } from './floating-addresses.ts';
+import { addressStatusesFor, checkAddressUse } from './floating-addresses.ts';
 import { checkMeshSwitch } from './mesh-switch.ts';
 import { nextSigning } from './signing.ts';
 
@@ -84,6 +84,7 @@ export async function updateCluster(
     spec: { ...spec, externalCas },
     rootCa,
     unlockKey,
+    floating: addressStatusesFor(stored, spec),
     ...(backupStatus && { backupStatus }),
   };
   await writer.write([...required, updateAction('cluster', cluster)], signal);

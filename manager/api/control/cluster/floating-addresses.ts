@@ -1,4 +1,6 @@
-import type { ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import type { AddressStatus } from '../../../../shared/gen/shoal/v1/address.ts';
+import type { Cluster, ClusterSpec } from '../../../../shared/gen/shoal/v1/objects.ts';
+import { sameValue } from '../../../../shared/model/equal.ts';
 import { publicAddressesOf } from '../../../../shared/model/node/public-addresses.ts';
 import { invalid } from '../../../model/errors.ts';
 import { apiTokenOf } from '../../../model/routes/dns-credentials.ts';
@@ -23,4 +25,14 @@ export function checkAddressUse(view: ReadView, spec: ClusterSpec, before: Clust
         `${address} is an address of node ${owner.description?.hostname || owner.id}: choose an address that no machine uses`,
       );
   }
+}
+
+/** Returns the statuses for a new spec. An address with new settings is not active until the leader has confirmed them. */
+export function addressStatusesFor(stored: Cluster, spec: ClusterSpec): AddressStatus[] {
+  return stored.floating.map((status) => {
+    const settingsIn = (one: ClusterSpec | undefined) =>
+      one?.floating?.addresses.find(({ address }) => address === status.address);
+    const isSame = sameValue(settingsIn(stored.spec), settingsIn(spec));
+    return isSame ? status : { ...status, isActive: false };
+  });
 }

@@ -1,12 +1,19 @@
 import test, { type ExecutionContext } from 'ava';
+import { addressStatusesFor } from '../../../../manager/api/control/cluster/floating-addresses.ts';
 import type {
   AddressProvider,
   Server,
 } from '../../../../manager/integrations/addresses/provider.ts';
 import { ThrottledError } from '../../../../manager/integrations/dns/provider.ts';
 import { addressWait } from '../../../../manager/model/routes/floating-addresses.ts';
+import { updateAction } from '../../../../manager/store/tables.ts';
 import { sleep } from '../../../../shared/clock.ts';
-import { type Node, NodeAvailability } from '../../../../shared/gen/shoal/v1/objects.ts';
+import {
+  type Cluster,
+  ClusterSpec,
+  type Node,
+  NodeAvailability,
+} from '../../../../shared/gen/shoal/v1/objects.ts';
 import type { ManualClock } from '../../../support/manual-clock.ts';
 import { ADDRESS, addressFixture } from './leader.ts';
 
@@ -235,4 +242,31 @@ test("the leader waits for as long as the provider's rate limit requires", async
   t.like(the.status(), { isActive: true, problem: 'Hetzner answers 429' });
   await the.run(20);
   t.is(the.status().problem, '');
+});
+
+test('an address with new settings is not active until the provider has confirmed them', async (t) => {
+  const the = await addressFixture(3);
+  const cloud = new Cloud(the.clock);
+  cloud.server = 'n1';
+  cloud.error = new Error('no permission');
+  t.teardown(the.lead(cloud));
+  for (const id of the.ids) await the.report(id, {});
+  await the.run(1);
+  await the.report('n1', { generation: the.status().generation, isHeld: true });
+  await the.run(1);
+  const setProvider = async (provider: string) => {
+    const stored = the.store.cluster() as Cluster;
+    const addresses = [{ address: ADDRESS, provider }];
+    const spec = ClusterSpec.fromPartial({ ...stored.spec, floating: { addresses } });
+    const floating = addressStatusesFor(stored, spec);
+    await the.writer.write([updateAction('cluster', { ...stored, spec, floating })]);
+    return floating;
+  };
+  t.like(await setProvider(''), [{ isActive: true }]);
+  await setProvider('program');
+  await the.run(1);
+  t.like(the.status(), { holderId: 'n1', isActive: false, problem: 'no permission' });
+  cloud.error = undefined;
+  await the.run(10);
+  t.like(the.status(), { holderId: 'n1', isActive: true });
 });
