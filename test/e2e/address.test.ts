@@ -105,13 +105,24 @@ test.serial('routes, certificates and published ports work on the addresses', as
   await until('the release', async () => (await hostsWith(cluster, IPV6)).length === 0);
 });
 
+test.serial('new settings that do not work are reported', async (t) => {
+  await t.throwsAsync(shoal(`address add ${address} --provider program`), {
+    message: /are stored, but address-program is not configured/,
+  });
+  await shoal(`address add ${address} --provider=`);
+  await served();
+});
+
 test.serial('a restart of shoald moves nothing, and a drain loses no request', async (t) => {
   const holder = await holderOf(cluster, cluster.host(1), address);
   const manager = otherThan(holder);
   await cluster.running(manager, 'shop', 3);
   const stop = startLoad([site], '/?wait=50');
+  // As for an upgrade, the heartbeat timeout must outlast the restart. Otherwise the node is marked as down.
+  await cluster.ok(manager, 'swarm update --dispatcher-heartbeat 20s');
   await cluster.local('restart', '--host', holder.name);
   await cluster.ready(manager, 3);
+  await cluster.ok(manager, 'swarm update --dispatcher-heartbeat 1s');
   t.is(await holderOf(cluster, manager, address), holder);
   await shoal(`node drain ${holder.name} --wait`, manager);
   const next = await holderOf(cluster, manager, address);
