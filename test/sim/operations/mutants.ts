@@ -91,6 +91,7 @@ const RELEASE = 'manager/operations/releases';
 const REPLACE = 'manager/operations/local-volumes/replace';
 const REBALANCER = 'manager/scheduling/rebalancer';
 const DNS = 'manager/model/routes/dns.ts';
+const SERVING = 'manager/model/routes/serving.ts';
 const DNS_PLAN = 'manager/integrations/dns/plan.ts';
 const REPLICATED = 'manager/scheduling/volumes/replicated';
 const MONITOR = 'agent/cluster/volumes/replicated/usage-monitor.ts';
@@ -269,8 +270,8 @@ const ROWS: readonly Row[] = [
   ['stalled writes are no problem', `${PROBLEMS}/data.ts`, 'writesStalled(view, volume)', '{}', /waiting for the problem$/, usage('a volume is idle, and then hangs')],
   ['an idle volume counts as stalled', MONITOR, 'inFlight === 0 || ', '', /idle volume/, usage('a volume is idle, and then hangs')],
   // DNS
-  ['a lost node keeps its address', DNS, 'return isUp && ', 'return ', /waiting for the records/, story('a public node is lost together with the leader, and returns')],
-  ['a node whose proxy fails keeps its address', DNS, ' && !proxyProblem', '', /waiting for the records/, story('the proxy of a public node fails')],
+  ['a lost node keeps its address', SERVING, 'return isUp(node) && ', 'return ', /waiting for the records/, story('a public node is lost together with the leader, and returns')],
+  ['a node whose proxy fails keeps its address', SERVING, ' && !proxyProblem', '', /waiting for the records/, story('the proxy of a public node fails')],
   ['a reboot does not wait for DNS', `${PLAN}/node-step.ts`, 'checks.unwithdrawn(node)', 'undefined', /while visitors get/, story('the public nodes reboot, and the leader changes')],
   ['the caches of DNS are ignored', 'manager/integrations/dns/addresses.ts', ' + this.#ttlMs', '', /while visitors get/, story('the public nodes reboot, and the leader changes')],
   ignored('DNS', /while visitors get/, story('a public node is drained and removed')),
